@@ -1,4 +1,4 @@
-//! A part of a pool as a grid of equal cells, with the usage of each, for the web console's map.
+//! Shows a part of a pool as a grid of equal cells, with the usage of each cell, for the web console's map.
 //!
 //! Unlike `map`, this looks inside child pools. It reads at most one allocation per cell and pool
 //! level; everything smaller than a cell is counted from the tries.
@@ -18,10 +18,11 @@ use crate::state::validation::invalid_field_rejection;
 use crate::state::views::reservation_kind;
 use crate::types::{Count, Name, Prefix, Rejection, add_counts, subtract_counts};
 
-/// Trie nodes, child pools and exclusions visited per cell. A /16 in which every other address is
-/// allocated takes about 1,040.
+/// Maximum number of trie nodes, child pools and exclusions that are visited for one cell. A /16 in which every other
+/// address is allocated takes about 1,040.
 const TRIE_STEPS_PER_CELL_MAX: u32 = 2_048;
 
+/// Divides a CIDR of a pool into equal cells, and returns the content of each cell.
 /// Implements [`State::cells`](crate::State::cells).
 pub(crate) fn pool_cells(
     store: &Store,
@@ -64,7 +65,8 @@ pub(crate) fn pool_cells(
     })
 }
 
-/// Descends through the child pools that cover a cell, and adds them to `pools` by block and depth.
+/// Builds the view of one cell. Descends through the tenant's child pools that cover the cell, and adds them to `pools`
+/// by block and depth.
 fn map_cell_view(
     store: &Store,
     mut pool: PoolId,
@@ -127,7 +129,7 @@ fn cell_usage(store: &Store, pool: PoolId, cell: Prefix) -> CellUsage {
     }
 }
 
-/// The used and the excluded addresses of a block that no single allocation of the pool exceeds.
+/// Counts the used and the excluded addresses of a block, which must not lie inside a larger allocation of the pool.
 /// The recursion is as deep as the pool tree, at most 16 levels.
 fn used_and_excluded_counts(
     store: &Store,
@@ -148,7 +150,7 @@ fn used_and_excluded_counts(
     }
     let tenant = store.pool(pool).tenant;
     for (part, child) in index.usage.children.range((block, PoolId::MIN)..) {
-        // If a step is left, the count above was complete and includes the child's whole block.
+        // If the budget has a step left, `used` was counted completely, and so includes the child's whole block.
         if !block.contains(*part) || !budget.try_take_step() {
             break;
         }

@@ -13,6 +13,7 @@ use crate::types::{
     Address, Count, Family, Name, Prefix, Rejection, add_counts, address_number, address_of_number,
 };
 
+/// Returns the address family of a pool.
 /// Implements [`State::pool_family`](crate::State::pool_family).
 pub(crate) fn pool_family(store: &Store, tenant: &Name, pool: &Name) -> Result<Family, Rejection> {
     let pools = pools_by_name_or_alias(store, tenant, pool)?;
@@ -20,6 +21,7 @@ pub(crate) fn pool_family(store: &Store, tenant: &Name, pool: &Name) -> Result<F
     Ok(store.pool(*first).family)
 }
 
+/// Lists a pool's free blocks of one prefix length, or else its maximal free blocks.
 /// Implements [`State::free_blocks`](crate::State::free_blocks).
 pub(crate) fn free_blocks(
     store: &Store,
@@ -36,6 +38,7 @@ pub(crate) fn free_blocks(
     })
 }
 
+/// Counts a pool's free blocks of one prefix length, or else its maximal free blocks.
 /// Implements [`State::free_count`](crate::State::free_count).
 pub(crate) fn free_count(
     store: &Store,
@@ -84,8 +87,8 @@ fn free_blocks_of_length(
     limit: usize,
 ) -> Vec<Prefix> {
     let mut blocks = Vec::new();
-    // Every visited free block contains a block of this length, so the limit bounds the walk. A length beyond the
-    // family's would visit them all and find none.
+    // Every visited free block contains a block of this length, so the limit bounds the walk. If the length exceeded
+    // the family's number of bits, the walk would visit every free block and find nothing.
     let tries = index
         .tries
         .iter()
@@ -107,7 +110,7 @@ fn free_blocks_of_length(
     blocks
 }
 
-/// Lengths that a block in a CIDR can have.
+/// Returns the prefix lengths that a block in the trie's CIDR can have.
 fn possible_prefix_lengths(trie: &CidrTrie) -> impl Iterator<Item = u8> {
     let cidr = trie.cidr();
     cidr.length()..=cidr.family().bits()
@@ -121,7 +124,7 @@ fn push_within_limit(blocks: &mut Vec<Prefix>, block: Prefix, limit: usize) -> C
     ControlFlow::Continue(())
 }
 
-/// The first address after a block.
+/// Returns the first address after a block; `None` if the block ends at the family's last address.
 fn address_after(block: Prefix) -> Option<Address> {
     address_of_number(block.family(), address_number(block.last()).checked_add(1)?)
 }

@@ -1,7 +1,8 @@
 //! Gets and lists tenants, pools and claims.
 //!
 //! Lists are paginated by key. Each call examines a bounded number of rows, so that no reader locks the state for long,
-//! and ends at [`PAGE_VIEW_BYTES`]. A page can therefore be short, or even empty, and still have a continuation key.
+//! and a page ends once it has [`PAGE_VIEW_BYTES`](crate::types::PAGE_VIEW_BYTES). A page can therefore be short, or
+//! even empty, and still have a continuation key.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -24,11 +25,13 @@ use crate::types::{
 use super::list_owned::{claims_via_owner_index, pools_via_owner_index};
 use super::page::{ListPageBuilder, ListTenantScope, passes_optional_filter};
 
+/// Returns the view of one tenant.
 /// Implements [`State::tenant`](crate::State::tenant).
 pub(crate) fn tenant_get(store: &Store, tenant: &Name) -> Result<TenantView, Rejection> {
     Ok(tenant_view(store, tenant_find_or_reject(store, tenant)?))
 }
 
+/// Lists the tenants that match a filter, by name.
 /// Implements [`State::tenants`](crate::State::tenants).
 pub(crate) fn tenants_list(
     store: &Store,
@@ -52,6 +55,7 @@ pub(crate) fn tenants_list(
     builder.into_page(more)
 }
 
+/// Lists the tenants in `among` that match a filter, by name.
 /// Implements [`State::tenants_among`](crate::State::tenants_among).
 pub(crate) fn tenants_among(
     store: &Store,
@@ -85,6 +89,7 @@ pub(crate) fn tenants_after(store: &Store, after: Option<&Name>) -> impl Iterato
         .iter_after(key, store.tables().tenant_keys())
 }
 
+/// Returns the view of one pool, or of an alias as if it were a pool.
 /// Implements [`State::pool`](crate::State::pool).
 pub(crate) fn pool_get(store: &Store, tenant: &Name, pool: &Name) -> Result<PoolView, Rejection> {
     Ok(pool_or_alias_view(
@@ -94,6 +99,7 @@ pub(crate) fn pool_get(store: &Store, tenant: &Name, pool: &Name) -> Result<Pool
     ))
 }
 
+/// Lists a tenant's pools that match a filter, by name.
 /// Implements [`State::pools`](crate::State::pools).
 pub(crate) fn pools_list(
     store: &Store,
@@ -197,6 +203,7 @@ fn pool_phase(store: &Store, id: PoolId) -> PoolPhase {
     )
 }
 
+/// Returns the view of one active claim.
 /// Implements [`State::claim`](crate::State::claim).
 pub(crate) fn claim_get(
     store: &Store,
@@ -210,6 +217,7 @@ pub(crate) fn claim_get(
     }
 }
 
+/// Lists a tenant's claims that match a filter.
 /// Implements [`State::claims`](crate::State::claims).
 pub(crate) fn claims_list(
     store: &Store,
@@ -275,7 +283,8 @@ pub(super) fn list_tenant_claims(
     ControlFlow::Continue(())
 }
 
-/// Several of these may have one name, so the key is the generation.
+/// Adds a tenant's released claims that still keep their blocks, until the page is full. Several released claims may
+/// have the same name, so the continuation key is the generation.
 fn list_tenant_released_claims(
     store: &Store,
     tenant: TenantId,
@@ -322,7 +331,7 @@ fn claim_matches_filter(
         && passes_optional_filter(filter.class.as_ref(), |class| {
             claim
                 .class_choice()
-                .is_some_and(|it| it.name.as_ref() == Some(class))
+                .is_some_and(|choice| choice.name.as_ref() == Some(class))
         })
         && block_matches_filter(
             allocation.block,

@@ -17,6 +17,7 @@ use super::list::{block_matches_filter, owner_matches_filter, pools_after};
 use super::list_owned::{allocation_pagination_key, allocations_via_owner_index};
 use super::page::{ListPageBuilder, ListTenantScope, passes_optional_filter};
 
+/// Lists a tenant's allocations that match a filter.
 /// Implements [`State::allocations`](crate::State::allocations).
 pub(crate) fn allocations_list(
     store: &Store,
@@ -215,6 +216,7 @@ fn allocation_matches_filter(
         && filter.labels.matches(label)
 }
 
+/// Returns the innermost allocation of exactly the block `cidr`.
 /// Implements [`State::allocation`](crate::State::allocation).
 pub(crate) fn allocation_get(
     store: &Store,

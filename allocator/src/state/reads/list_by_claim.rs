@@ -10,12 +10,12 @@ use crate::types::{ClaimBlock, ClaimView, Name, Page, Rejection, ViewBytes};
 
 use super::page::ListPageBuilder;
 
-/// A position in a list by name.
+/// A position in a list of blocks that is ordered by claim name.
 #[derive(Debug, Clone)]
 pub struct ListKey {
-    /// The name of the last row.
+    /// The claim name of the last row examined.
     pub name: Name,
-    /// The position among the rows of that name, if more of them follow.
+    /// The position of that row among the rows with the same name; `None` if no more rows with that name follow.
     pub rank: Option<u64>,
 }
 
@@ -31,6 +31,7 @@ impl From<Name> for ListKey {
     }
 }
 
+/// Returns the most recently released claim of a name whose block is not free yet, if any.
 /// Implements [`State::released_claim`](crate::State::released_claim).
 pub(crate) fn released_claim(store: &Store, tenant: &Name, claim: &Name) -> Option<ClaimView> {
     let tenant = tenant_find_or_reject(store, tenant).ok()?;
@@ -41,6 +42,7 @@ pub(crate) fn released_claim(store: &Store, tenant: &Name, claim: &Name) -> Opti
     Some(claim_view_by_id(store, id))
 }
 
+/// Lists the active and released blocks of the wanted claim names, by name.
 /// Implements [`State::allocations_by_claim`](crate::State::allocations_by_claim).
 pub(crate) fn allocations_by_claim(
     store: &Store,
@@ -78,7 +80,7 @@ pub(crate) fn allocations_by_claim(
                     .lifecycle
                     .grace_block_by_claim_name(store.tables(), tenant, name)
                     != Some(id));
-        // The previous page had the block that the name stood for at that time.
+        // The previous page already had this name's current block. Skip a block that has become current since then.
         let is_repeated = !is_superseded && name.as_str() == last_name;
         let is_affected = replanned_at.is_none_or(|revision| {
             allocation.revision < revision
@@ -100,7 +102,8 @@ pub(crate) fn allocations_by_claim(
     Ok(builder.into_page(false))
 }
 
-/// A tenant's released blocks after a name and rank, each with its own name and rank. Ranks are above 0.
+/// Returns a tenant's released blocks after a claim name and rank, each with its own claim name and rank. The rank
+/// orders the blocks of one name, the latest release first, and is always above 0.
 pub(crate) fn released_blocks_after<'s>(
     store: &'s Store,
     tenant: TenantId,

@@ -19,6 +19,7 @@ use super::list::{list_tenant_claims, list_tenant_pools, tenants_after};
 use super::list_allocations::list_tenant_allocations;
 use super::page::{ListPageBuilder, ListTenantScope};
 
+/// Lists the pools of all tenants that match a filter.
 /// Implements [`State::pools_everywhere`](crate::State::pools_everywhere).
 pub(crate) fn pools_everywhere(
     store: &Store,
@@ -31,6 +32,7 @@ pub(crate) fn pools_everywhere(
     })
 }
 
+/// Lists the claims of all tenants that match a filter.
 /// Implements [`State::claims_everywhere`](crate::State::claims_everywhere).
 pub(crate) fn claims_everywhere(
     store: &Store,
@@ -43,6 +45,7 @@ pub(crate) fn claims_everywhere(
     })
 }
 
+/// Lists the allocations of all tenants that match a filter.
 /// Implements [`State::allocations_everywhere`](crate::State::allocations_everywhere).
 pub(crate) fn allocations_everywhere(
     store: &Store,

@@ -13,7 +13,7 @@ use crate::types::{AllocationFilter, AllocationKey, ClaimFilter, Owner, OwnerMat
 
 use super::page::ListTenantScope;
 
-/// The owners that a filter names.
+/// Returns the owners that a filter selects; `None` if it has neither an owner nor an owner prefix.
 fn owner_match_from_filter(owner: Option<&Owner>, prefix: Option<&Owner>) -> Option<OwnerMatch> {
     match (owner, prefix) {
         (Some(owner), _) => Some(OwnerMatch::Exact(owner.clone())),
@@ -22,7 +22,7 @@ fn owner_match_from_filter(owner: Option<&Owner>, prefix: Option<&Owner>) -> Opt
     }
 }
 
-/// Collects the ids, unless they are more than one call may examine.
+/// Collects the IDs; `None` if there are more than one call may examine.
 fn collect_ids_unless_too_many(ids: impl Iterator<Item = u32>) -> Option<Vec<u32>> {
     let ids: Vec<u32> = ids.take(LIST_ROWS_EXAMINED_MAX.saturating_add(1)).collect();
     (ids.len() <= LIST_ROWS_EXAMINED_MAX).then_some(ids)
@@ -37,7 +37,7 @@ pub(super) fn claims_via_owner_index(
     let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
     let mut ids = collect_ids_unless_too_many(allocations_of_owners(store, tenant, &owners))?;
     let name = |id: &AllocationId| store.allocation(*id).claim().map(|claim| &claim.name);
-    ids.sort_unstable_by(|one, other| name(one).cmp(&name(other)));
+    ids.sort_unstable_by(|claim, other| name(claim).cmp(&name(other)));
     Some(ids)
 }
 
@@ -50,11 +50,12 @@ pub(super) fn pools_via_owner_index(
     let owners = owner_match_from_filter(filter.owner.as_ref(), filter.owner_prefix.as_ref())?;
     let mut ids = collect_ids_unless_too_many(child_pools_of_owners(store, tenant, &owners))?;
     let name = |id: &PoolId| &store.pool(*id).spec.name;
-    ids.sort_unstable_by(|one, other| name(one).cmp(name(other)));
+    ids.sort_unstable_by(|pool, other| name(pool).cmp(name(other)));
     Some(ids)
 }
 
-/// Those owners' allocations after a key: of claims, grace periods and child pools.
+/// Returns the allocations of the filter's owners after a key, in list order: active claims, blocks in a grace period
+/// and child pools. Returns `None` if there are too many or the filter has no owner.
 pub(super) fn allocations_via_owner_index(
     store: &Store,
     tenant: TenantId,
@@ -107,7 +108,7 @@ pub(super) fn allocation_pagination_key(
     }
 }
 
-/// The child pools of those owners.
+/// Returns the tenant's child pools whose owner matches `owners`.
 fn child_pools_of_owners<'s>(
     store: &'s Store,
     tenant: TenantId,

@@ -12,6 +12,7 @@ use crate::state::views::claims::claim_view;
 use crate::state::views::{allocation_start_requester, allocation_view};
 use crate::types::{LookupView, Name, Prefix, Rejection};
 
+/// Finds the pools, the allocation and the claim that contain an address or block.
 /// Implements [`State::lookup`](crate::State::lookup).
 pub(crate) fn address_lookup(
     store: &Store,

@@ -1,4 +1,4 @@
-//! The layout of one pool as runs of addresses, for `ipamctl pool map`.
+//! Describes the layout of one pool as runs of addresses, for `ipamctl pool map`.
 
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
@@ -17,9 +17,10 @@ use crate::types::{
     address_of_number,
 };
 
-/// By default, the largest CIDR has 2^8 cells.
+/// The base-2 logarithm of the default number of cells in a pool's largest CIDR.
 const DEFAULT_CELL_COUNT_LOG2: u8 = 8;
 
+/// Returns the layout of a pool as runs of adjacent cells of the same kind.
 /// Implements [`State::map`](crate::State::map).
 pub(crate) fn pool_map(
     store: &Store,
@@ -95,7 +96,7 @@ struct MapRunCollector {
     runs: Vec<MapRun>,
     limit: usize,
     pieces: usize,
-    /// The last run cannot be extended, because another CIDR begins.
+    /// Whether the last run must not be extended, because another CIDR of the pool begins.
     is_last_run_closed: bool,
     next: Option<Address>,
 }
@@ -138,17 +139,17 @@ fn extends_map_run(run: &MapRun, block: Prefix, kind: &MapKind) -> bool {
     let same = match (&run.kind, kind) {
         (MapKind::Mixed(_), MapKind::Mixed(_)) => true,
         (MapKind::Child(..), _) => false,
-        (one, other) => one == other,
+        (run_kind, other) => run_kind == other,
     };
     let follows = address_number(run.last).checked_add(1);
     same && follows.and_then(|number| address_of_number(block.family(), number))
         == Some(block.first())
 }
 
-/// The larger block has the smaller length.
+/// Returns the shorter of two prefix lengths, which belongs to the larger block. A `None` is ignored.
 fn shorter_prefix_length(one: Option<u8>, other: Option<u8>) -> Option<u8> {
     match (one, other) {
-        (Some(one), Some(other)) => Some(one.min(other)),
-        (one, other) => one.or(other),
+        (Some(length), Some(other)) => Some(length.min(other)),
+        (length, other) => length.or(other),
     }
 }

@@ -54,7 +54,7 @@ impl<T, K> ListPageBuilder<T, K> {
         self.items.extend(item);
     }
 
-    /// Counts the end of a sublist as a row, since there may be many empty ones.
+    /// Counts the end of a sublist as an examined row, so that many empty sublists also fill a page.
     pub(crate) fn count_sublist_end_as_row(&mut self) {
         self.rows = self.rows.saturating_add(1);
         self.last_key = None;

@@ -48,17 +48,18 @@ impl<'a> Seen<'a> {
         }
     }
 
-    /// A value that is equal for all states of a pool, and of a claim with one block.
+    /// Returns a key that identifies the object across its past states: its tenant, its name and, for a claim, its
+    /// block.
     pub fn identity(&self) -> impl Hash {
         (self.tenant_serial, self.name, self.first_block)
     }
 
-    /// Its name.
+    /// The object's name.
     pub fn name(&self) -> &Name {
         self.name
     }
 
-    /// The value of one of its labels.
+    /// The value of the object's label `key`; `None` if it has no such label.
     pub fn label(&self, key: &str) -> Option<&str> {
         match &self.labels {
             SearchableLabels::Plain([labels, _]) => labels.get(key).map(|value| &**value),
@@ -66,7 +67,7 @@ impl<'a> Seen<'a> {
         }
     }
 
-    /// Whether it is a pool.
+    /// Whether the object is a pool.
     pub fn is_pool(&self) -> bool {
         !self.other_blocks.is_empty()
     }
@@ -76,7 +77,7 @@ impl<'a> Seen<'a> {
         self.parameters?.get(key).map(|value| &**value)
     }
 
-    /// Whether the test matches its name, owner, description, labels or annotations.
+    /// Whether `test` matches the object's name, owner or description, or a key or value of its labels or annotations.
     pub fn any_text(&self, test: &mut impl FnMut(&str) -> bool) -> bool {
         if test(self.name.as_str()) || self.owner.is_some_and(&mut *test) || test(self.description)
         {
@@ -95,7 +96,7 @@ impl<'a> Seen<'a> {
         }
     }
 
-    /// Whether the test matches any of its blocks.
+    /// Whether `test` matches any of the object's blocks.
     pub fn any_block(&self, test: &mut impl FnMut(Prefix) -> bool) -> bool {
         self.first_block.is_some_and(&mut *test)
             || self.other_blocks.iter().any(|block| test(block.cidr))
@@ -115,8 +116,8 @@ const SEARCH_STAGE_POOLS: u8 = 1;
 const SEARCH_STAGE_CLAIMS: u8 = 2;
 const _: () = assert!(SearchCursor::FIRST_PAST.table == SEARCH_STAGE_CLAIMS + 1);
 
-/// A copy-on-write snapshot of the objects to search, of one tenant or all. While it exists, the state copies each of
-/// its pages before changing it.
+/// A copy-on-write snapshot of the objects to search, of one tenant or of all tenants. While the snapshot exists, the
+/// state copies a shared page before it changes the page.
 #[derive(Debug, Clone)]
 pub struct Searched {
     pub(crate) tenant: Option<TenantId>,
@@ -125,6 +126,7 @@ pub struct Searched {
     pub(crate) allocations: CowPages<Allocation, { size::ALLOCATIONS_PER_PAGE }>,
 }
 
+/// Takes a snapshot of the current objects for a search.
 /// Implements [`State::searched`](crate::State::searched).
 pub(crate) fn searched_snapshot(
     store: &Store,
@@ -140,6 +142,7 @@ pub(crate) fn searched_snapshot(
     })
 }
 
+/// Returns the object that is currently at a cursor, if it belongs to the tenant and still matches.
 /// Implements [`State::found`](crate::State::found).
 pub(crate) fn found_objects(
     store: &Store,
@@ -177,7 +180,8 @@ impl Searched {
         Some(self.tenants.get(id.into())?.serial)
     }
 
-    /// Visits the next `examined` records from a cursor, and returns the cursor to continue from, if any.
+    /// Examines up to `examined` records from a cursor, and calls `see` for each object that is part of the search.
+    /// Returns the cursor to continue from; `None` at the end.
     pub fn look(
         &self,
         from: SearchCursor,
@@ -252,7 +256,7 @@ fn searchable_pool_fields(pool: Option<&Pool>, of: Option<TenantId>) -> Option<S
     Some(Seen::of_pool(pool))
 }
 
-/// The allocation's active claim; `None` for a block in its grace period.
+/// Returns the allocation's active claim; `None` if it has none, or if `of` names a tenant other than the claim's.
 fn active_claim_of_allocation(allocation: &Allocation, of: Option<TenantId>) -> Option<&Claim> {
     let claim = allocation
         .claim()
@@ -275,7 +279,7 @@ impl ViewBytes for Found {
     }
 }
 
-/// An object's labels in their stored form.
+/// An object's labels and annotations, in that order, in their stored form.
 pub(crate) enum SearchableLabels<'a> {
     Plain([&'a Labels; 2]),
     Packed(Option<[&'a PackedLabels; 2]>),
@@ -283,7 +287,7 @@ pub(crate) enum SearchableLabels<'a> {
 
 /// An object that a search examines.
 pub struct Seen<'a> {
-    /// Set by a scan, for a pool or claim.
+    /// The serial number of the tenant of a pool or claim. It is 0 until a scan sets it.
     pub(crate) tenant_serial: u64,
     pub(crate) name: &'a Name,
     pub(crate) owner: Option<&'a str>,

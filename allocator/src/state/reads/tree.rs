@@ -11,11 +11,12 @@ use crate::types::{Name, Prefix, Rejection, TreeNode, len_to_u64};
 /// Maximum number of pools in a tree view.
 const TREE_POOLS_MAX: usize = 1_000;
 
+/// Returns a pool with its descendants, at most [`TREE_POOLS_MAX`] pools in all.
 /// Implements [`State::tree`](crate::State::tree).
 pub(crate) fn pool_tree(store: &Store, tenant: &Name, pool: &Name) -> Result<TreeNode, Rejection> {
     let top = pool_by_name_or_full_alias(store, tenant, pool)?;
     let owner = store.pool(top).tenant;
-    // Breadth first: each pool with the index of its parent, which precedes it.
+    // List the pools breadth first, each with the index of its parent, which comes earlier in the list.
     let mut order: Vec<(PoolId, Option<usize>)> = Vec::from([(top, None)]);
     let mut index = 0_usize;
     while let Some((id, _)) = order.get(index) {
@@ -33,7 +34,7 @@ pub(crate) fn pool_tree(store: &Store, tenant: &Name, pool: &Name) -> Result<Tre
         order.extend(children);
         index = index.saturating_add(1);
     }
-    // From the last to the first: each is complete when it goes to its parent.
+    // Attach the nodes to their parents from last to first, so that each node already has all of its children.
     let mut nodes: Vec<TreeNode> = order
         .iter()
         .map(|(id, _)| pool_tree_node(store, *id))

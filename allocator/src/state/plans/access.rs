@@ -1,4 +1,4 @@
-//! Checks that no tenant or token gains access through a change of the plan, and says what changes for them.
+//! Checks that no tenant or token gains access through a change of the plan, and describes how their access changes.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -19,13 +19,14 @@ use super::draft::format_truncated_list;
 use super::networks::network_change_notes;
 use super::validated::{ValidatedPlan, added_pool_count, pool_after_plan};
 
-/// A pool that the change is about, with the pools whose addresses it gets.
+/// A reshaped or renamed pool as it is after the change, with the existing pools whose addresses it gets.
 struct PoolWithSources<'a> {
     pool: &'a Pool,
     sources: Vec<&'a Pool>,
 }
 
-/// Returns what changes for other tenants, tokens and the quota, as sentences.
+/// Checks that no tenant or token gains access. Returns sentences for the user that describe what changes for hosts'
+/// networks, other tenants, tokens and the quota.
 pub(super) fn check_and_describe_plan_access(
     store: &Store,
     plan: &ValidatedPlan,
@@ -35,14 +36,16 @@ pub(super) fn check_and_describe_plan_access(
     for (id, draft) in &plan.draft.pools {
         let pool = pool_after_plan(store, plan, *id);
         let sources: Vec<&Pool> = draft.sources.iter().map(|id| store.pool(*id)).collect();
-        let is_renamed = sources.iter().any(|it| it.spec.name != pool.spec.name);
+        let is_renamed = sources
+            .iter()
+            .any(|source| source.spec.name != pool.spec.name);
         if !draft.is_reshaped && !is_renamed {
             continue;
         }
         let (name, shared) = (&pool.spec.name, &pool.spec.shared_with);
         if let Some(source) = sources
             .iter()
-            .find(|it| !shared.is_subset_of(&it.spec.shared_with))
+            .find(|source| !shared.is_subset_of(&source.spec.shared_with))
         {
             return Err(plan_blocked_rejection(format!(
                 "The pool {name} is shared with {}, and the pool {} is not shared with all of them. Edit sharedWith first.",
@@ -50,8 +53,11 @@ pub(super) fn check_and_describe_plan_access(
                 source.spec.name
             )));
         }
-        // The parent of an inserted pool keeps its name and its CIDRs.
-        let changed = draft.sources.iter().filter(|it| draft.parent != Some(**it));
+        // Leave out the parent of an inserted pool: it is a source, but keeps its name and its CIDRs.
+        let changed = draft
+            .sources
+            .iter()
+            .filter(|source_id| draft.parent != Some(**source_id));
         let changed = changed.map(|id| store.pool(*id));
         before.extend(changed.map(|source| (&source.spec.name, source)));
         successors.insert(name, PoolWithSources { pool, sources });
@@ -59,7 +65,7 @@ pub(super) fn check_and_describe_plan_access(
     let bound = plan_token_grants_check(store, plan, &successors, &before)?;
     let mut notes = network_change_notes(store, plan);
     for (name, source) in before {
-        let effect = match successors.get(name).map(|it| it.pool) {
+        let effect = match successors.get(name).map(|successor| successor.pool) {
             None => format!(
                 "keep their access to {} through the alias {name}",
                 format_truncated_list(source.cidrs())
@@ -105,7 +111,8 @@ pub(super) fn check_and_describe_plan_access(
     Ok(notes)
 }
 
-/// Refuses a merge that widens a role limited to pools, and says which of those roles gain or lose a pool.
+/// Refuses a merge that gives more addresses to a role that is limited to pools. Returns notes that say how many tokens
+/// and bindings with such a role gain or lose a pool through a merge or move.
 fn plan_pool_grants_check(store: &Store, plan: &ValidatedPlan) -> Result<Vec<String>, Rejection> {
     let mut kinds = plan.draft.events.iter().map(|(kind, _)| *kind);
     if !kinds.any(|kind| matches!(kind, EventKind::PoolMerged | EventKind::PoolMoved)) {
@@ -115,7 +122,12 @@ fn plan_pool_grants_check(store: &Store, plan: &ValidatedPlan) -> Result<Vec<Str
     let after = |id| Some(pool_after_plan(store, plan, id));
     let wall_ms = store.clock().wall_ms();
     let mut notes = Vec::new();
-    for (id, draft) in plan.draft.pools.iter().filter(|(_, it)| it.is_reshaped) {
+    for (id, draft) in plan
+        .draft
+        .pools
+        .iter()
+        .filter(|(_, draft)| draft.is_reshaped)
+    {
         for source in &draft.sources {
             let was: Vec<PoolId> = lineage(*source, before).collect();
             let is: Vec<PoolId> = lineage(*id, after).collect();
@@ -154,7 +166,8 @@ fn plan_pool_grants_check(store: &Store, plan: &ValidatedPlan) -> Result<Vec<Str
     Ok(notes)
 }
 
-/// Checks the `node` grants that list pools. Returns how many list each of the pools in `before`.
+/// Checks that no `node` grant that lists pools gains the addresses of a pool that its token or binding does not list.
+/// Returns how often such grants list each pool in `before`.
 fn plan_token_grants_check<'a>(
     store: &Store,
     plan: &ValidatedPlan,
@@ -175,9 +188,12 @@ fn plan_token_grants_check<'a>(
         });
         let names: Vec<&Name> = names.collect();
         for name in &names {
-            let sources = successors.get(*name).into_iter().flat_map(|it| &it.sources);
-            let mut others =
-                sources.filter(|it| !names.iter().any(|name| it.has_name_or_full_alias(name)));
+            let sources = successors
+                .get(*name)
+                .into_iter()
+                .flat_map(|successor| &successor.sources);
+            let mut others = sources
+                .filter(|source| !names.iter().any(|name| source.has_name_or_full_alias(name)));
             if let Some(other) = others.next() {
                 return Err(plan_blocked_rejection(format!(
                     "The token or binding {} is for the pool {name}, and would gain the addresses of the pool {}. Replace it, or use another name: a token keeps only the old addresses of a renamed pool.",

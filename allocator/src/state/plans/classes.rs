@@ -45,7 +45,8 @@ pub(super) fn plan_classes_check(store: &Store, redraft: &PlanDraft) -> Result<(
     Ok(())
 }
 
-/// Checks that the pools that replace one serve the same claims of classes.
+/// Checks that a removed pool was not carved for a class, and that its successors offer the same classes in the same
+/// scope.
 fn successor_pool_classes_check(
     store: &Store,
     draft: &PlanDraft,
@@ -60,15 +61,15 @@ fn successor_pool_classes_check(
         )));
     }
     let parent = store.pool(id).parent_id();
-    if spec.classes.is_empty() && parent.is_some_and(|it| successor_ids == [it]) {
+    if spec.classes.is_empty() && parent.is_some_and(|parent_id| successor_ids == [parent_id]) {
         return Ok(());
     }
     let mut specs = successor_ids
         .iter()
         .filter_map(|id| Some(&draft.pools.get(id)?.spec));
-    if let Some(successor_id) =
-        specs.find(|it| it.scope != spec.scope || !same_name_set(&it.classes, &spec.classes))
-    {
+    if let Some(successor_id) = specs.find(|successor| {
+        successor.scope != spec.scope || !same_name_set(&successor.classes, &spec.classes)
+    }) {
         return Err(plan_blocked_rejection(format!(
             "The pools {} and {name} have different classes or scopes. Edit one of them first.",
             successor_id.name

@@ -1,4 +1,4 @@
-//! Commits a checked change: swaps the records, settles the reservations and records the events.
+//! Commits a validated change: swaps the records, updates the pools' reservations and records the events.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -23,7 +23,8 @@ use crate::types::{EventKind, FreedBy, Name, PoolOrigin, Prefix, Rejection, Spac
 
 use super::validated::ValidatedPlan;
 
-/// Fails only if a pool would have too many reservations; the caller then rolls back.
+/// Writes a validated change to the store. Fails only if a pool ends up with too many reservations; the caller must
+/// then roll back.
 pub(super) fn plan_commit(txn: &mut Txn<'_>, plan: ValidatedPlan) -> Result<(), Rejection> {
     if let Some(moved) = space_move_of_plan(txn.store(), &plan) {
         let revision = txn.ensure_command_revision();
@@ -43,7 +44,7 @@ pub(super) fn plan_commit(txn: &mut Txn<'_>, plan: ValidatedPlan) -> Result<(), 
     // The pools whose allocations change.
     let mut touched: BTreeSet<PoolId> = BTreeSet::new();
     let store = txn.store();
-    for (id, draft) in redraft.pools.iter().filter(|(_, it)| it.is_reshaped) {
+    for (id, draft) in redraft.pools.iter().filter(|(_, draft)| draft.is_reshaped) {
         let sources = draft.sources.iter().map(|id| store.pool(*id));
         touched.extend(
             sources
@@ -52,26 +53,29 @@ pub(super) fn plan_commit(txn: &mut Txn<'_>, plan: ValidatedPlan) -> Result<(), 
                 .chain([*id]),
         );
     }
-    // A pool that inherits other routes may have excluded its former next hops.
+    // A pool whose next hops change may have new exclusions for its former next hops, and must reserve them.
     let rerouted = pools.iter().filter(|(id, after)| {
         store
             .tables()
             .pools
             .get(**id)
-            .is_some_and(|it| it.next_hops != after.next_hops)
+            .is_some_and(|before| before.next_hops != after.next_hops)
     });
     touched.extend(rerouted.map(|(id, _)| *id));
     for reservation in reservations {
         txn.allocation_remove(reservation);
     }
-    let split = redraft.removed_pools.iter().find(|(_, it)| it.len() > 1);
+    let split = redraft
+        .removed_pools
+        .iter()
+        .find(|(_, successor_ids)| successor_ids.len() > 1);
     let store = txn.store();
     let split = split.map(|(id, parts)| (granted_pool(store, *id), parts));
     let mut swap = RecordSwap::default();
     for (id, new_pool) in claims {
         let has_taken_in = pools
             .get(&new_pool)
-            .is_some_and(|it| !it.spec.taken_from.is_empty());
+            .is_some_and(|pool| !pool.spec.taken_from.is_empty());
         let was_taken_in =
             redraft.moved_from_parent.contains_key(&id) || store.allocation(id).marks().taken_in;
         stage_claim_move(store, &mut swap, id, new_pool, has_taken_in && was_taken_in);
@@ -110,7 +114,8 @@ pub(super) fn plan_commit(txn: &mut Txn<'_>, plan: ValidatedPlan) -> Result<(), 
     if let Some((whole, parts)) = split {
         grant_split_parts(txn, whole, parts);
     }
-    // Outside a pool limit nothing has changed, or the command is refused anyway.
+    // Skip the pools outside the command's pool limit. Either nothing has changed in such a pool, or the command is
+    // refused anyway.
     touched.retain(|id| is_within_pool_limit(txn.store(), txn.pool_limit(), *id));
     for id in touched {
         sync_pool_reservations(txn, id)?;
@@ -120,7 +125,7 @@ pub(super) fn plan_commit(txn: &mut Txn<'_>, plan: ValidatedPlan) -> Result<(), 
     Ok(())
 }
 
-/// The move between spaces that a change makes, without its revision.
+/// Returns the change's move between spaces, or `None` if no pool changes its space. The caller sets the revision.
 fn space_move_of_plan(store: &Store, plan: &ValidatedPlan) -> Option<SpaceMove> {
     let moved = plan.pools.iter().filter_map(|(id, after)| {
         let before = store.tables().pools.get(*id)?;
@@ -168,7 +173,8 @@ fn stage_allocation_move(store: &Store, swap: &mut RecordSwap, id: AllocationId,
     }
 }
 
-/// Ends the allocations of a child pool for the blocks that it will not have as a child.
+/// Ends a pool's allocations in its parent for the blocks that the pool loses, or for all blocks if it becomes a root.
+/// `after` is the pool's new record, or `None` if the pool is removed.
 fn release_dropped_child_blocks(
     txn: &mut Txn<'_>,
     swap: &mut RecordSwap,
@@ -199,9 +205,10 @@ fn stage_pool_records(
     for (id, mut pool) in pools {
         let store = txn.store();
         let before = store.tables().pools.get(id);
-        (pool.created_revision, pool.created_at_ms) = before.map_or((revision, wall_ms), |it| {
-            (it.created_revision, it.created_at_ms)
-        });
+        (pool.created_revision, pool.created_at_ms) = before
+            .map_or((revision, wall_ms), |existing| {
+                (existing.created_revision, existing.created_at_ms)
+            });
         if store.is_rule_active(VersionedRule::OriginsKeepUidsStable) {
             pool.origins = inherited_pool_origins(store, &pool, before);
         }
@@ -235,7 +242,9 @@ fn stage_pool_records(
     added
 }
 
-/// The origins that a pool takes over with its names. `before` is its record before the change.
+/// Returns the origin (first name and creation time) behind the pool's name and each of its aliases. An origin that
+/// only repeats that name and the pool's creation time is left out. `before` is the pool's record before the change, or
+/// `None` for a new pool.
 fn inherited_pool_origins(
     store: &Store,
     pool: &Pool,
@@ -251,10 +260,10 @@ fn inherited_pool_origins(
             store.pool(holder).origin_for_name_or_alias(name),
         ))
     };
-    let own = before.map(|it| {
+    let own = before.map(|existing| {
         (
             pool.spec.name.clone(),
-            it.origin_for_name_or_alias(&it.spec.name),
+            existing.origin_for_name_or_alias(&existing.spec.name),
         )
     });
     let all = pool

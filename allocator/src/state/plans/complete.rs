@@ -1,4 +1,5 @@
-//! Completes a draft: adds the pools below that change with it, and derives and validates the record of each pool.
+//! Completes a draft: adds the descendants that change with the drafted pools, and derives and validates the record of
+//! each pool.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -36,7 +37,7 @@ use crate::types::{
 use super::dhcp::dhcp_ranges_after_plan;
 use super::draft::{PlanDraft, PoolDraft, unchanged_pool_draft};
 
-/// Drafts the children of the removed pools, and of those whose name, depth, space or routes change.
+/// Adds to the draft the children of each pool that is removed, or whose name, depth, space or routes change.
 pub(super) fn draft_descendant_pools(
     store: &Store,
     draft: &mut PlanDraft,
@@ -82,7 +83,8 @@ pub(super) fn draft_descendant_pools(
     Ok(())
 }
 
-/// The record of a drafted pool. Its revisions and its allocations in the parent are set when it is committed.
+/// Builds and validates the record of a drafted pool. The commit later sets the record's revisions, its timestamps and
+/// its allocations in the parent.
 pub(super) fn pool_record_from_draft(
     store: &Store,
     redraft: &PlanDraft,
@@ -170,7 +172,8 @@ pub(super) fn pool_record_from_draft(
     })
 }
 
-/// Adds the former addresses of a pool whose blocks or place change, and validates it.
+/// Completes and validates the specification of a reshaped pool. It adds exclusions for the former gateway, network and
+/// broadcast addresses of the pool's sources.
 fn complete_reshaped_spec(
     store: &Store,
     draft: &PoolDraft,
@@ -196,7 +199,9 @@ fn complete_reshaped_spec(
         .try_for_each(|block| fields::check_cidr_private("cidrs", block.cidr, spec))
 }
 
-/// The closure of the source that opened last, since its claims were promised a full lease from then on.
+/// Returns whether a drafted pool is closed, or when it was reopened. The pool is closed if any of its sources is.
+/// Otherwise it follows the source that reopened last, because that source's claims were promised a full lease from
+/// then on. An inserted root pool has no source, and starts like any new pool.
 fn latest_source_closed_state(store: &Store, draft: &PoolDraft) -> Closure {
     if draft.sources.is_empty() && draft.parent.is_none() {
         return new_pool_closed_state(store, &draft.spec, None, PoolCreationOrigin::Request);
@@ -210,8 +215,9 @@ fn latest_source_closed_state(store: &Store, draft: &PoolDraft) -> Closure {
     latest.unwrap_or_default()
 }
 
-/// Writes the blocks into the specification, so that a pool that is created from it gets the same subnets and
-/// gateway rules. A setting that no longer fits all blocks moves to the blocks that have it.
+/// Writes the blocks into the specification, so that a pool that is created from that specification gets the same
+/// subnets and gateway rules. If the pool's `subnet` or `gateway` no longer fits all blocks, the setting moves to the
+/// entries of the CIDRs that have it.
 fn write_blocks_to_spec(
     store: &Store,
     redraft: &PlanDraft,
@@ -245,7 +251,7 @@ fn write_blocks_to_spec(
         PoolSource::Root { cidrs, .. } => cidrs,
         PoolSource::Child { .. } => &spec.child_cidrs,
     };
-    let has_own = |one: &PoolCidr| one.subnet.is_some() || one.gateway.is_some();
+    let has_own = |entry: &PoolCidr| entry.subnet.is_some() || entry.gateway.is_some();
     let stays_listed = store.tables().pools.get(id).is_some() && was_listed.iter().any(has_own);
     let is_plain = cidrs.len() == 1 && !stays_listed;
     if let (true, Some(only)) = (is_plain, cidrs.first_mut()) {
@@ -294,7 +300,8 @@ fn write_parent_or_space_to_spec(
     }
 }
 
-/// Exclusions for the gateway, network and broadcast addresses of the sources that would become allocatable.
+/// Returns exclusions for the sources' gateway, network and broadcast addresses that the drafted pool could otherwise
+/// allocate.
 fn former_address_exclusions(
     store: &Store,
     draft: &PoolDraft,
@@ -315,7 +322,7 @@ fn former_address_exclusions(
     };
     let sources = draft.sources.iter().flat_map(|id| {
         let special = reserved_special_addresses(store.pool(*id)).into_iter();
-        // The pool has not reserved an address that a child pool had first.
+        // Skip an address that a child pool holds: the child had it first, so the source never reserved it.
         special.filter(|(address, _)| {
             let trie = store.pool_index(*id).trie_containing(*address);
             let held =
@@ -332,7 +339,8 @@ fn former_address_exclusions(
         .collect()
 }
 
-/// Exclusions for what the sources reserve at the ends of their CIDRs, unless the pool's own ends cover it.
+/// Returns exclusions for the ranges that the sources reserve at the ends of their CIDRs, except for ranges that the
+/// drafted pool reserves at the ends of its own CIDRs.
 fn former_cidr_end_exclusions(store: &Store, draft: &PoolDraft) -> Vec<Exclusion> {
     let now = layout::cidr_end_exclusions(&draft.spec, &draft.blocks);
     let sources = draft.sources.iter().map(|id| store.pool(*id));
@@ -340,7 +348,7 @@ fn former_cidr_end_exclusions(store: &Store, draft: &PoolDraft) -> Vec<Exclusion
         .flat_map(|pool| layout::cidr_end_exclusions(&pool.spec, &pool.blocks))
         .filter(|end| {
             !now.iter()
-                .any(|it| it.first <= end.first && end.last <= it.last)
+                .any(|own_end| own_end.first <= end.first && end.last <= own_end.last)
         })
         .map(|end| Exclusion {
             kind: exclusion_kind_to_store(store, ExclusionKind::Listed),
@@ -367,7 +375,8 @@ fn pool_blocks_after_plan<'a>(
     }
 }
 
-/// A pool and its ancestors after the change, upwards; more than the maximum depth if they would nest too deep.
+/// Returns a pool and then its ancestors after the change, from the parent to the root. If the pools are nested too
+/// deep, it stops after `POOL_DEPTH_MAX + 1` pools, so that the caller can detect the excess.
 pub(super) fn pool_and_ancestors_after_plan<'a>(
     store: &'a Store,
     redraft: &'a PlanDraft,
@@ -390,7 +399,7 @@ fn depth_and_space_after_plan(store: &Store, redraft: &PlanDraft, id: PoolId) ->
     }
 }
 
-/// A pool's effective routes after the change.
+/// Returns a pool's effective routes after the change, or `None` if neither the pool nor an ancestor sets routes.
 pub(super) fn routes_after_plan(
     store: &Store,
     draft: &PlanDraft,
@@ -420,7 +429,8 @@ pub(super) fn reserved_special_addresses(pool: &Pool) -> ReservedBlocks {
     )
 }
 
-/// A block as a request would state it, given the pool's settings and the parent's blocks.
+/// Returns the entry that a request needs to get this block. The entry omits a subnet or gateway rule that the block
+/// inherits from the pool's settings or from the parent's blocks (`above`).
 fn block_to_cidr_spec(block: &PoolBlock, spec: &PoolSpec, above: &[PoolBlock]) -> PoolCidr {
     let above = above.iter().find(|above| above.cidr.contains(block.cidr));
     let flat_above = above.filter(|above| above.flat);
@@ -434,7 +444,8 @@ fn block_to_cidr_spec(block: &PoolBlock, spec: &PoolSpec, above: &[PoolBlock]) -
     }
 }
 
-/// Whether a request may give the block its gateway rule. An inherited address may lie outside the subnet.
+/// Whether a request could state the block's gateway rule. It cannot if, for example, the rule is an inherited address
+/// that lies outside the block's subnet.
 fn is_gateway_rule_expressible(block: &PoolBlock) -> bool {
     block.rule == Some(Gateway::Off) || resolve_gateway(block.subnet, block.rule).is_some()
 }

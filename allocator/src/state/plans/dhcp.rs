@@ -1,4 +1,5 @@
-//! Carries DHCP ranges along with their addresses, and treats them as occupied.
+//! Moves DHCP ranges to the pools that get their addresses, and checks that a change of the plan keeps those addresses
+//! usable for DHCP clients.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -13,7 +14,8 @@ use crate::types::{DhcpRange, Prefix, Range, Rejection};
 
 use super::draft::{PlanDraft, PoolDraft};
 
-/// The current and former ranges of a drafted pool: those parts of its sources' ranges that lie in it.
+/// Returns the current and the former DHCP ranges of a drafted pool. They are the parts of its sources' ranges that lie
+/// in its blocks, without the parts that an inserted child pool takes over.
 pub(super) fn dhcp_ranges_after_plan(
     store: &Store,
     redraft: &PlanDraft,
@@ -22,19 +24,19 @@ pub(super) fn dhcp_ranges_after_plan(
 ) -> (Vec<DhcpRange>, Vec<FormerDhcpRange>) {
     let (mut current, mut former): (Vec<DhcpRange>, Vec<FormerDhcpRange>) = Default::default();
     let sources = draft.sources.iter().map(|id| store.pool(*id));
-    // At most one pool takes something from its parent.
+    // Only an inserted pool takes allocations from its parent, so all entries name the same pool.
     let inserted = redraft
         .moved_from_parent
         .values()
         .next()
         .and_then(|new| redraft.pools.get(new));
     let given_up = inserted
-        .filter(|it| it.parent == Some(id))
+        .filter(|pool| pool.parent == Some(id))
         .into_iter()
-        .flat_map(|it| &it.blocks)
-        .map(|it| Range::from(it.cidr));
+        .flat_map(|pool| &pool.blocks)
+        .map(|block| Range::from(block.cidr));
     let parts_of = |range: Range| {
-        let outside = range.without(draft.blocks.iter().map(|it| it.cidr.into()));
+        let outside = range.without(draft.blocks.iter().map(|block| block.cidr.into()));
         range.without(outside.into_iter().chain(given_up.clone()))
     };
     for source in sources {
@@ -62,7 +64,8 @@ pub(super) fn dhcp_ranges_after_plan(
     (current, former)
 }
 
-/// Checks that the drafted pools have all ranges of their sources, and that no address in one becomes unusable.
+/// Checks that the drafted pools keep all DHCP ranges of their sources, that no address in a range becomes unusable,
+/// and that no drafted child pool overlaps a range of its drafted parent.
 pub(super) fn plan_dhcp_ranges_check(
     store: &Store,
     redraft: &PlanDraft,
@@ -82,7 +85,7 @@ pub(super) fn plan_dhcp_ranges_check(
         let source = store.pool(source);
         if let Some(range) = source
             .leased_ranges()
-            .find(|it| !it.without(kept.iter().copied()).is_empty())
+            .find(|range| !range.without(kept.iter().copied()).is_empty())
         {
             return Err(plan_blocked_rejection(format!(
                 "The DHCP range {range} would not lie in the pool {}, and clients may lease its addresses. Remove and reclaim them first.",
@@ -93,7 +96,7 @@ pub(super) fn plan_dhcp_ranges_check(
     for child in pools.values() {
         let parent = child.parent_id().and_then(|id| pools.get(&id));
         for cidr in child.cidrs() {
-            if let Some(range) = parent.and_then(|it| it.leased_range_overlapping(cidr)) {
+            if let Some(range) = parent.and_then(|pool| pool.leased_range_overlapping(cidr)) {
                 return Err(plan_blocked_rejection(format!(
                     "{cidr} overlaps the DHCP range {range} of its parent."
                 )));
@@ -103,16 +106,20 @@ pub(super) fn plan_dhcp_ranges_check(
     Ok(())
 }
 
-/// Joins the ranges from `start` on to the earlier ones that they touch, so that a merge undoes a split.
+/// Joins each range from index `start` on with the earlier ranges that are adjacent to it, so that a merge undoes a
+/// split.
 fn join_to_earlier_ranges(ranges: &mut Vec<DhcpRange>, start: usize) {
     if start == 0 {
         return;
     }
     for later in ranges.split_off(start) {
-        let touches = |it: &mut DhcpRange| {
-            it.range.is_followed_by(later.range) || later.range.is_followed_by(it.range)
+        let touches = |earlier: &mut DhcpRange| {
+            earlier.range.is_followed_by(later.range) || later.range.is_followed_by(earlier.range)
         };
-        let neighbors: Vec<Range> = ranges.extract_if(.., touches).map(|it| it.range).collect();
+        let neighbors: Vec<Range> = ranges
+            .extract_if(.., touches)
+            .map(|neighbor| neighbor.range)
+            .collect();
         if neighbors.is_empty() {
             ranges.push(later);
         } else {
@@ -124,16 +131,16 @@ fn join_to_earlier_ranges(ranges: &mut Vec<DhcpRange>, start: usize) {
 
 fn check_leased_addresses_stay_usable(before: &Pool, after: &Pool) -> Result<(), Rejection> {
     for block in &after.blocks {
-        for (address, _) in
-            unusable_addresses(block.subnet).filter(|(it, _)| block.cidr.contains_address(*it))
+        for (address, _) in unusable_addresses(block.subnet)
+            .filter(|(unusable, _)| block.cidr.contains_address(*unusable))
         {
             let single = Prefix::single(address);
             let Some(range) = before.leased_range_overlapping(single) else {
                 continue;
             };
-            let was_unusable = before
-                .block_containing(single)
-                .is_some_and(|old| unusable_addresses(old.subnet).any(|(it, _)| it == address));
+            let was_unusable = before.block_containing(single).is_some_and(|old| {
+                unusable_addresses(old.subnet).any(|(unusable, _)| unusable == address)
+            });
             if !was_unusable {
                 return Err(plan_blocked_rejection(format!(
                     "{address} lies in the DHCP range {range}, but no host can use it in the subnet {}. Change the range first.",

@@ -1,4 +1,5 @@
-//! The draft of a change: the pools as they are to be, and the subnets and gateways of their blocks.
+//! The draft of a change, which holds the pools as they will be afterwards, and the helpers that build a draft. These
+//! also choose the subnet and gateway of each block.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -20,33 +21,34 @@ use crate::types::{
     Alias, EventKind, Family, Gateway, Name, ObjectKind, PoolSpec, Prefix, Rejection,
 };
 
-/// The pools that a command changes. Their descendants are derived from them.
+/// The pools that a command changes. `draft_descendant_pools` adds the descendants that change with them.
 pub(super) struct PlanDraft {
     pub(super) tenant: TenantId,
-    /// The pools that change or appear. If there are none, nothing changes.
+    /// The pools that are changed or created. Empty if the command changes nothing.
     pub(super) pools: BTreeMap<PoolId, PoolDraft>,
-    /// The removed pools, each with those that get its allocations.
+    /// Maps each removed pool to its successors, the pools that get its allocations.
     pub(super) removed_pools: BTreeMap<PoolId, Vec<PoolId>>,
-    /// The claims and reservations that an inserted pool takes from its parent, each with that pool.
+    /// The claims and reservations that an inserted pool takes from its parent, each mapped to the inserted pool.
     pub(super) moved_from_parent: BTreeMap<AllocationId, PoolId>,
-    /// The events that say what kind of change it is, each with a pool's name.
+    /// The events that announce the change, such as `PoolSplit`, each with the name of its pool.
     pub(super) events: Vec<(EventKind, Name)>,
-    /// It changes only closed pools, and all their addresses stay in closed pools. So an operator can repeat a change
-    /// that the backup lacks, before the hosts recover.
+    /// Whether the command changes only closed pools, and all their addresses stay in closed pools. Such a change is
+    /// allowed during a recovery, so that an operator can repeat a change that the backup lacks before the hosts
+    /// recover.
     pub(super) only_closed_pools: bool,
 }
 
 /// The intended state of one pool.
 pub(super) struct PoolDraft {
-    /// Its settings. Its source is derived from the other fields.
+    /// The pool's settings. `spec.source` is derived later from the other fields.
     pub(super) spec: PoolSpec,
     pub(super) parent: Option<PoolId>,
-    /// Its space, if it is a root.
+    /// The pool's space. It is used only if the pool is a root.
     pub(super) space: Name,
     pub(super) blocks: Vec<PoolBlock>,
-    /// The existing pools whose addresses it gets, itself included.
+    /// The existing pools whose addresses this pool gets. They include the pool itself, unless it is new.
     pub(super) sources: Vec<PoolId>,
-    /// Whether its blocks or its place change, so that its specification is derived and validated again.
+    /// Whether the pool's blocks, parent or space may change. If so, its specification is derived and validated again.
     pub(super) is_reshaped: bool,
 }
 
@@ -62,7 +64,7 @@ impl PlanDraft {
         }
     }
 
-    /// A change of one pool.
+    /// Returns a draft that changes only the pool `id`, with an event of the given kind.
     pub(super) fn for_one_pool(kind: EventKind, pool: &Pool, id: PoolId, draft: PoolDraft) -> Self {
         Self {
             pools: BTreeMap::from([(id, draft)]),
@@ -85,7 +87,7 @@ pub(super) fn unchanged_pool_draft(store: &Store, id: PoolId) -> PoolDraft {
     }
 }
 
-/// A pool with other blocks.
+/// Returns a draft of the pool in which `blocks` replace its current blocks.
 pub(super) fn pool_draft_with_blocks(
     store: &Store,
     id: PoolId,
@@ -98,7 +100,7 @@ pub(super) fn pool_draft_with_blocks(
     }
 }
 
-/// The ids for new pools.
+/// Returns the unused IDs that new pools get, in ascending order.
 pub(super) fn vacant_pool_ids(store: &Store) -> impl Iterator<Item = PoolId> {
     let pools = &store.tables().pools;
     (pools.next_id()..PoolId::MAX).filter(|id| pools.get(*id).is_none())
@@ -120,8 +122,8 @@ pub(super) fn check_pool_name_unused(
     })
 }
 
-/// A part of one of the pool's CIDRs. It keeps the subnet and the gateway if the CIDR is a network of hosts, and is
-/// its own subnet if the pool only contains other networks.
+/// Returns the block for `cidr`, which is a part of the pool's block `whole`. The part keeps the subnet and gateway of
+/// `whole` if that is a network of hosts. If the pool only contains other networks, the part is its own subnet.
 pub(super) fn part_of_pool_block(
     store: &Store,
     id: PoolId,
@@ -145,7 +147,8 @@ pub(super) fn part_of_pool_block(
     }
 }
 
-/// A block that is its own subnet. The gateway of `base` stays if it fits; otherwise a rule chooses a new one.
+/// Returns a block whose subnet is `cidr` itself. It keeps the gateway of `base` if that is valid in the subnet.
+/// Otherwise it gets a new gateway only if the rule of `base` is `First` or `Last`.
 pub(super) fn block_as_own_subnet(cidr: Prefix, base: &PoolBlock) -> PoolBlock {
     let stays = base
         .gateway
@@ -162,8 +165,9 @@ pub(super) fn block_as_own_subnet(cidr: Prefix, base: &PoolBlock) -> PoolBlock {
     }
 }
 
-/// The block that replaces those of `before` that it overlaps; `None` if there are none. It follows the first of them
-/// that has a gateway, and keeps a specified subnet that contains it.
+/// Returns the block for `cidr`, which replaces the blocks of `before` that it overlaps, or `None` if it overlaps none.
+/// The new block takes its settings from the first replaced block that has a gateway, or else from the first replaced
+/// block. It keeps an explicitly set subnet that contains `cidr`.
 pub(super) fn replacement_pool_block(cidr: Prefix, before: &[PoolBlock]) -> Option<PoolBlock> {
     let overlapping = before.iter().filter(|block| block.cidr.overlaps(cidr));
     let base = overlapping.min_by_key(|block| block.gateway.is_none())?;
@@ -179,7 +183,8 @@ pub(super) fn replacement_pool_block(cidr: Prefix, before: &[PoolBlock]) -> Opti
     )
 }
 
-/// A block that is new to a pool, with those of the pool's and the parent's settings that fit it.
+/// Returns the block for a CIDR that is new to a pool. The block takes its subnet and gateway from the pool's settings
+/// if they fit the CIDR, and otherwise from the parent's block around it.
 pub(super) fn new_pool_block(cidr: Prefix, spec: &PoolSpec, parent: Option<&Pool>) -> PoolBlock {
     let above = parent.and_then(|parent| parent.block_containing(cidr));
     let flat_above = above.filter(|above| above.flat);
@@ -202,7 +207,7 @@ pub(super) fn new_pool_block(cidr: Prefix, spec: &PoolSpec, parent: Option<&Pool
     }
 }
 
-/// The aliases that a pool's successors get: its own, and its name.
+/// Returns the aliases that a pool's successors get: the pool's existing aliases, and its name.
 pub(super) fn aliases_for_successors(pool: &Pool) -> Vec<Alias> {
     let own = Alias {
         name: pool.spec.name.clone(),
@@ -212,7 +217,8 @@ pub(super) fn aliases_for_successors(pool: &Pool) -> Vec<Alias> {
     pool.spec.aliases.iter().cloned().chain([own]).collect()
 }
 
-/// Checks the number and the family of requested CIDRs.
+/// Checks the number of requested CIDRs and that all have the same family, and returns that family. If `family` is
+/// `None`, the first CIDR decides it.
 pub(super) fn check_cidr_count_and_family(
     cidrs: &[Prefix],
     family: Option<Family>,
@@ -232,7 +238,7 @@ pub(super) fn check_cidr_count_and_family(
     Ok(family)
 }
 
-/// The first few items, for a message.
+/// Joins the first few items with commas for a message, and adds "…" if there are more.
 pub(super) fn format_truncated_list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     const ITEMS_SHOWN_MAX: usize = 4;
     let mut items = items.into_iter().map(|item| item.to_string());

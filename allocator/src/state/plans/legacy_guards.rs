@@ -1,5 +1,5 @@
-//! The guards that protected gateways from changes of the plan before state version 5. They remain only to replay older logs: do
-//! not extend them. `pools::legacy_guards` has their reason.
+//! The guards that protected gateways from changes of the plan before state version 5. They remain only to replay older
+//! logs: do not extend them. The header of `pools::legacy_guards` explains why they were needed.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -34,7 +34,10 @@ pub(super) fn check_new_gateways_unallocatable(
         let single = Prefix::single(gateway);
         let is_new = draft.sources.iter().any(|id| {
             let source = store.pool(*id);
-            let had_it = source.blocks.iter().any(|it| it.gateway == Some(gateway));
+            let had_it = source
+                .blocks
+                .iter()
+                .any(|block| block.gateway == Some(gateway));
             (has_hosts(store, *id) || source.spec.usable_only)
                 && (!had_it || source.space != after.space)
         });
@@ -44,7 +47,9 @@ pub(super) fn check_new_gateways_unallocatable(
         let (around, _) = containment_chain(store, after.tenant, &after.space, single);
         let other = around.last().filter(|other| !draft.sources.contains(other));
         // A new ancestor cannot allocate what this pool takes from it.
-        let is_below = around.iter().any(|it| draft.sources.contains(it));
+        let is_below = around
+            .iter()
+            .any(|container| draft.sources.contains(container));
         let other = other.filter(|_| is_below || after.block_containing(single).is_none());
         if let Some(other) = other.filter(|other| could_allocate_address(store, **other, gateway)) {
             let (pool, other) = (&after.spec.name, tenant_and_pool_name(store, *other).1);
@@ -73,12 +78,18 @@ pub(super) fn check_plan_keeps_gateways(
             let mut successors = successors
                 .iter()
                 .map(|id| pool_after_plan(store, plan, *id));
-            successors.any(|it| {
-                it.space == *space && it.block_containing(Prefix::single(gateway)).is_some()
+            successors.any(|successor| {
+                successor.space == *space
+                    && successor
+                        .block_containing(Prefix::single(gateway))
+                        .is_some()
             })
         };
         for after in users.map(|user| pool_after_plan(store, plan, *user)) {
-            let uses_it = after.blocks.iter().any(|it| it.gateway == Some(gateway));
+            let uses_it = after
+                .blocks
+                .iter()
+                .any(|block| block.gateway == Some(gateway));
             if uses_it && after.space == store.pool(id).space && !is_kept_in(&after.space) {
                 return Err(gateway_unreserved_rejection(store, id, (gateway, user)));
             }
@@ -97,7 +108,7 @@ pub(super) fn check_split_keeps_gateway(
     let shares_gateway = |part: &PoolBlock| part.subnet != part.cidr && part.gateway.is_some();
     let is_inherited = pool
         .parent_id()
-        .is_some_and(|parent| store.pool(parent).blocks.iter().all(|it| it.flat));
+        .is_some_and(|parent| store.pool(parent).blocks.iter().all(|block| block.flat));
     if legacy_gateway_checks_apply(store)
         && pool.spec.keep_empty_seconds.is_some()
         && !is_inherited

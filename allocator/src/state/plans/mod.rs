@@ -1,16 +1,18 @@
 //! Changes of the address plan: resize, split, merge, move, insert and rename.
 //!
-//! Each command only drafts the pools as they are to be ([`draft::PlanDraft`]). One general operation then completes the
-//! draft, checks it against what is allocated, describes it, and commits it as one swap of records.
+//! Each command only builds a draft ([`draft::PlanDraft`]), which holds the pools as they will be after the change. The
+//! remaining steps are the same for all commands: they complete the draft, check it against the existing allocations,
+//! describe it, and commit it as one swap of records. A *successor* of a pool is a pool that gets some of its
+//! addresses.
 //!
 //! Invariants:
 //! 1. A claim keeps its block, generation, revision, lease and grace period. Only its pool may change.
 //! 2. Every address that a pool reserved stays reserved for as long as the pool or one of its successors has it.
 //! 3. A name that a pool loses becomes an alias of the pools that get its addresses.
-//! 4. No tenant or token gains access to the addresses of another pool. Only a move below a pool gives them to the roles that
-//!    are limited to it.
+//! 4. No tenant or token gains access to the addresses of another pool. The exception is a move below a pool, which
+//!    gives the moved pool's addresses to the roles that are limited to the new ancestor.
 //! 5. A preview runs the same checks as the change, and writes nothing.
-//! 6. Every address of a current or former DHCP range stays in one, in the pool that gets it.
+//! 6. Every address of a current or former DHCP range stays in such a range, in the pool that gets the address.
 
 mod access;
 mod classes;

@@ -1,4 +1,5 @@
-//! Checks that the networks which hosts have configured still work after a change of the plan.
+//! Checks that the networks which hosts have configured still work after a change of the plan, and writes the result's
+//! notes about the network settings that change.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -47,18 +48,19 @@ pub(super) fn plan_host_networks_check(
         check_gateways_avoid_holders(store, plan)?;
     }
     let drafts = plan.draft.pools.values();
-    let sources: BTreeSet<PoolId> = drafts.flat_map(|it| &it.sources).copied().collect();
+    let sources: BTreeSet<PoolId> = drafts.flat_map(|draft| &draft.sources).copied().collect();
     (sources.into_iter()).try_for_each(|id| check_plan_keeps_gateways(store, plan, id))
 }
 
-/// Checks that the change brings no gateway together with a holder. A change of the plan names no gateway itself.
+/// Checks that the change puts no gateway on an address that a claim holds or that lies in a DHCP range. Only a gateway
+/// that a request names may have a holder, and a change of the plan names no gateway.
 fn check_gateways_avoid_holders(store: &Store, plan: &ValidatedPlan) -> Result<(), Rejection> {
     let changes_space = |(id, after): &(&PoolId, &Pool)| {
         store
             .tables()
             .pools
             .get(**id)
-            .is_some_and(|it| it.space != after.space)
+            .is_some_and(|before| before.space != after.space)
     };
     let arriving: Vec<(&PoolId, &Pool)> = plan.pools.iter().filter(changes_space).collect();
     let mut new_gateways = BTreeMap::new();
@@ -66,10 +68,10 @@ fn check_gateways_avoid_holders(store: &Store, plan: &ValidatedPlan) -> Result<(
         let after = pool_after_plan(store, plan, *id);
         let sources = draft.sources.iter().map(|id| store.pool(*id));
         let known: BTreeSet<Address> = sources
-            .filter(|it| it.space == after.space)
+            .filter(|source| source.space == after.space)
             .flat_map(current_gateways)
             .collect();
-        for gateway in current_gateways(after).filter(|it| !known.contains(it)) {
+        for gateway in current_gateways(after).filter(|gateway| !known.contains(gateway)) {
             check_not_in_way(
                 store,
                 plan,
@@ -79,11 +81,12 @@ fn check_gateways_avoid_holders(store: &Store, plan: &ValidatedPlan) -> Result<(
             new_gateways.insert(gateway, after);
         }
     }
-    // The holders of a pool that changes its space are not found there yet.
+    // The search above misses the holders of a pool that changes its space, because the index still has that pool in
+    // its old space. Check these holders against the gateways of the new space.
     for (id, after) in arriving {
         for cidr in after.cidrs() {
             let tenants = pool_and_ancestors_after_plan(store, &plan.draft, *id)
-                .map(|it| pool_after_plan(store, plan, it).tenant);
+                .map(|ancestor| pool_after_plan(store, plan, ancestor).tenant);
             let there = tenants.flat_map(|tenant| {
                 store
                     .index()
@@ -140,7 +143,8 @@ fn check_not_in_way(
     })))
 }
 
-/// Checks that the next hop of each route stays in the subnet of the hosts that have it there now.
+/// Checks that each route's next hop stays in the subnet of a block with a gateway, if it lies in that block's subnet
+/// before the change.
 fn next_hops_check(
     store: &Store,
     plan: &ValidatedPlan,
@@ -151,7 +155,7 @@ fn next_hops_check(
     let routes = routes_after_plan(store, &plan.draft, id);
     let routes = routes.as_deref().unwrap_or_default();
     for hop in routes.iter().filter_map(|route| route.gw) {
-        for block in after.blocks.iter().filter(|it| it.gateway.is_some()) {
+        for block in after.blocks.iter().filter(|block| block.gateway.is_some()) {
             let before = source.block_containing(block.cidr);
             if before.is_some_and(|before| before.subnet.contains_address(hop))
                 && !block.subnet.contains_address(hop)
@@ -166,10 +170,15 @@ fn next_hops_check(
     Ok(())
 }
 
-/// The tenant's child pools that share a subnet with their parent now, but not after the change.
+/// Returns the names of the tenant's child pools that share their parent's subnet before the change, but not after it.
 fn children_keeping_old_subnet<'s>(store: &'s Store, plan: &ValidatedPlan) -> BTreeSet<&'s Name> {
     let mut names = BTreeSet::new();
-    for (id, draft) in plan.draft.pools.iter().filter(|(_, it)| it.is_reshaped) {
+    for (id, draft) in plan
+        .draft
+        .pools
+        .iter()
+        .filter(|(_, draft)| draft.is_reshaped)
+    {
         for source in &draft.sources {
             for (cidr, child_id) in &store.pool_index(*source).usage.children {
                 let child = store.pool(*child_id);
@@ -178,7 +187,7 @@ fn children_keeping_old_subnet<'s>(store: &'s Store, plan: &ValidatedPlan) -> BT
                     store.pool(*source),
                     pool_after_plan(store, plan, *id),
                 ]
-                .map(|pool| pool.block_containing(*cidr).map(|it| it.subnet));
+                .map(|pool| pool.block_containing(*cidr).map(|block| block.subnet));
                 let stays = child.tenant == plan.draft.tenant
                     && !plan.draft.removed_pools.contains_key(child_id);
                 if stays && own == before && own != Some(*cidr) && after.is_some() && after != own {
@@ -190,7 +199,8 @@ fn children_keeping_old_subnet<'s>(store: &'s Store, plan: &ValidatedPlan) -> BT
     names
 }
 
-/// Says for which pools more changes than masks, gateways and routes, and for which a CNI configuration wins.
+/// Returns notes for the user about the pools whose VLAN, DNS settings, MTU or parameters change, the child pools that
+/// keep their parent's former subnet, and the pools whose pods get their mask and gateway from a CNI configuration.
 pub(super) fn network_change_notes(store: &Store, plan: &ValidatedPlan) -> Vec<String> {
     let (mut inheriting, mut of_cni) = (Vec::new(), Vec::new());
     for (id, draft) in &plan.draft.pools {
@@ -234,7 +244,8 @@ pub(super) fn network_change_notes(store: &Store, plan: &ValidatedPlan) -> Vec<S
     notes
 }
 
-/// Checks that a pool may leave its space, where its addresses become free.
+/// Checks that a pool that leaves its space does not belong to a CNI network. The move frees the pool's addresses in
+/// that space, so the plugin could create the pool again and allocate them twice.
 fn check_pool_may_leave_space(pool: &Pool) -> Result<(), Rejection> {
     if !pool.is_of_cni_network() {
         return Ok(());

@@ -1,4 +1,5 @@
-//! Checks a completed draft against what is allocated: everything has a place, and nothing overlaps.
+//! Turns a draft into a [`ValidatedPlan`]: completes the draft, and checks that every allocation fits into a pool, that
+//! nothing overlaps, and that the claims stay valid.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -30,7 +31,8 @@ use super::draft::{PlanDraft, format_truncated_list};
 use super::networks::plan_host_networks_check;
 use super::validated::{ValidatedPlan, added_pool_count, pool_after_plan};
 
-/// The blocks that are put into each pool's tries, with the allocations that have them now.
+/// The blocks that the change puts into each pool's tries. Each block comes with its current allocation, or with `None`
+/// if it is a child pool's new block.
 type IncomingBlocksByPool = BTreeMap<PoolId, Vec<(Prefix, Option<AllocationId>)>>;
 
 pub(super) fn complete_and_validate_plan(
@@ -87,7 +89,8 @@ pub(super) fn complete_and_validate_plan(
     Ok(plan)
 }
 
-/// Finds a pool for each allocation in the CIDRs that are replaced.
+/// Finds the new pool of each allocation in the CIDRs that the change replaces, and records the result in `plan` and
+/// `arrivals`. Fails if an allocation fits into no pool, or if there are too many allocations.
 fn assign_allocations_to_pools(
     store: &Store,
     plan: &mut ValidatedPlan,
@@ -154,7 +157,8 @@ fn assign_allocations_to_pools(
     Ok(())
 }
 
-/// Adds the blocks of the drafted child pools to the arrivals. Returns the allocations that they leave.
+/// Adds the blocks of the drafted child pools to their parents' `arrivals`. Returns the allocations that the drafted
+/// and removed pools have in their parents before the change.
 fn assign_child_blocks_to_parents(
     store: &Store,
     plan: &ValidatedPlan,
@@ -196,14 +200,14 @@ fn assign_child_blocks_to_parents(
     Ok(leaving)
 }
 
-/// Checks the new blocks of a reshaped child pool against its parent's rules, as for a new child.
+/// Checks the new blocks of a reshaped child pool against the rules that its parent applies to a new child pool.
 fn check_parent_allows_blocks(
     store: &Store,
     plan: &ValidatedPlan,
     id: PoolId,
     parent_id: PoolId,
 ) -> Result<(), Rejection> {
-    let Some(draft) = plan.draft.pools.get(&id).filter(|it| it.is_reshaped) else {
+    let Some(draft) = plan.draft.pools.get(&id).filter(|draft| draft.is_reshaped) else {
         return Ok(());
     };
     let (parent, tenant) = (pool_after_plan(store, plan, parent_id), &draft.spec.tenant);
@@ -231,8 +235,8 @@ fn check_parent_allows_blocks(
     Ok(())
 }
 
-/// Checks that the blocks that are put into a pool overlap neither each other nor what stays there. Returns the reservations
-/// of gateways in them.
+/// Checks that the blocks that are put into a pool overlap neither each other nor an allocation that stays there. The
+/// reservation of a gateway is no conflict: the function returns such reservations, and the commit removes them.
 fn incoming_blocks_overlap_check(
     store: &Store,
     plan: &ValidatedPlan,
@@ -286,7 +290,7 @@ fn incoming_blocks_overlap_check(
     Ok(taken_over)
 }
 
-/// Checks that no two root pools of a space would overlap.
+/// Checks that no two root pools of a space overlap after the change.
 fn plan_root_overlap_check(store: &Store, plan: &ValidatedPlan) -> Result<(), Rejection> {
     let tenant = plan.draft.tenant;
     let overlap = |cidr: Prefix, other: Prefix, pool: &Name, space: &Name| {
@@ -315,20 +319,28 @@ fn plan_root_overlap_check(store: &Store, plan: &ValidatedPlan) -> Result<(), Re
     }
     drafted.sort_unstable();
     let mut pairs = drafted.iter().zip(drafted.iter().skip(1));
-    match pairs.find(|(one, next)| one.0 == next.0 && one.1.overlaps(next.1)) {
-        Some((one, next)) => Err(overlap(next.1, one.1, one.2, one.0)),
+    match pairs.find(|(first, next)| first.0 == next.0 && first.1.overlaps(next.1)) {
+        Some((first, next)) => Err(overlap(next.1, first.1, first.2, first.0)),
         None => Ok(()),
     }
 }
 
-/// Checks that the claims stay valid: none becomes a gateway or an unusable address, and their new pools would
-/// accept their requests.
+/// Checks that the claims stay valid: no claimed address becomes a gateway or an unusable address, and each claim's new
+/// pool accepts the claim's request if its current pool does.
 fn check_claims_stay_valid(store: &Store, plan: &ValidatedPlan) -> Result<(), Rejection> {
-    for (id, draft) in plan.draft.pools.iter().filter(|(_, it)| it.is_reshaped) {
+    for (id, draft) in plan
+        .draft
+        .pools
+        .iter()
+        .filter(|(_, draft)| draft.is_reshaped)
+    {
         let special = reserved_special_addresses(pool_after_plan(store, plan, *id));
         for source in &draft.sources {
             let before = reserved_special_addresses(store.pool(*source));
-            for (address, what) in special.iter().filter(|(it, _)| !before.contains_key(it)) {
+            for (address, what) in special
+                .iter()
+                .filter(|(address, _)| !before.contains_key(address))
+            {
                 let trie = store.pool_index(*source).trie_containing(*address);
                 let held =
                     trie.and_then(|trie| trie.covering_allocation(&store.index().nodes, *address));
@@ -367,7 +379,8 @@ fn check_claims_stay_valid(store: &Store, plan: &ValidatedPlan) -> Result<(), Re
     })
 }
 
-/// Checks that no claim comes to lie in what its pool reserves at the ends of a CIDR. It could not return there.
+/// Checks that no claim ends up in a range that its new pool reserves at the ends of a CIDR. If such a claim were
+/// released, its holder could not get the block back.
 fn plan_end_reservations_check(store: &Store, plan: &ValidatedPlan) -> Result<(), Rejection> {
     let mut ends = BTreeMap::new();
     for (id, pool) in &plan.pools {
@@ -394,7 +407,7 @@ fn plan_end_reservations_check(store: &Store, plan: &ValidatedPlan) -> Result<()
     })
 }
 
-/// Fails if any allocation conflicts.
+/// Rejects the change with `reason` if `holders`, the allocations that conflict with it, is not empty.
 fn check_no_blocking_allocations(
     store: &Store,
     holders: &[AllocationId],
@@ -419,7 +432,8 @@ fn blocked_by_holders_rejection(
     }))
 }
 
-/// Whether the pool would accept the request of a claim, and give it a block of the length that it has.
+/// Whether the pool's rules allow the claim's request, and give that request a block of the claim's current length.
+/// Always `true` for a reservation or a child pool.
 fn pool_accepts_claim(pool: &Pool, allocation: &Allocation) -> bool {
     let Some(claim) = allocation.claim().filter(|claim| !claim.asked.reservation) else {
         return true;

@@ -18,12 +18,13 @@ use super::complete::{pool_and_ancestors_after_plan, routes_after_plan};
 use super::relocate::ids_up_to_root;
 use super::validated::{ValidatedPlan, pool_after_plan};
 
-/// Maximum number of holders that the result of a change lists. A preview lists all.
+/// Maximum number of holders that the result of an applied change lists. A preview lists up to [`PLAN_CLAIMS_MAX`].
 const PLAN_RESULT_HOLDERS_MAX: usize = 100;
-/// Maximum number of pools in each tree, and of changes of routes.
+/// Maximum number of entries in each of the result's lists `before`, `after` and `routes`.
 const PREVIEW_POOLS_MAX: usize = 1_000;
 
-/// Describes the change, without `access`. Fails if it is not the one that the caller has seen.
+/// Describes the change, except for the field `access`. Fails if the request has an `at_revision`, and an affected pool
+/// or claim is newer than that revision.
 pub(super) fn describe_validated_plan(
     store: &Store,
     plan: &ValidatedPlan,
@@ -78,7 +79,7 @@ pub(super) fn describe_validated_plan(
     Ok(changed)
 }
 
-/// The existing pools whose holders get other routes.
+/// Returns the existing pools whose effective routes change, each with its routes before and after.
 fn route_changes_by_pool(store: &Store, plan: &ValidatedPlan) -> BTreeMap<PoolId, RoutesChange> {
     let draft = &plan.draft;
     let staying = draft.pools.keys().map(|id| (*id, *id));
@@ -98,8 +99,9 @@ fn route_changes_by_pool(store: &Store, plan: &ValidatedPlan) -> BTreeMap<PoolId
     changes.collect()
 }
 
-/// The claims that get another CIDR or pool and, up to the limit, those that get other routes; each with its pool
-/// afterwards. The contents of other tenants' pools are private.
+/// Returns the affected claims, each with its pool after the change. The claims in replaced or taken-in CIDRs come
+/// first. The claims whose routes change follow until the list has [`PLAN_CLAIMS_MAX`] entries, but not from other
+/// tenants' pools, whose contents are private.
 fn claims_affected_by_plan(
     store: &Store,
     plan: &ValidatedPlan,
@@ -125,8 +127,8 @@ fn claims_affected_by_plan(
     claims
 }
 
-/// Checks that no affected pool, no ancestor of one and no affected claim is newer than a revision. Renewals and
-/// releases do not count, so a change can be previewed and applied in a busy pool.
+/// Checks that no affected pool, ancestor of such a pool, or affected claim is newer than the revision `given`.
+/// Renewals and releases do not count, so a change can be previewed and applied in a busy pool.
 fn check_unchanged_since_preview(
     store: &Store,
     plan: &ValidatedPlan,
@@ -159,7 +161,8 @@ fn check_unchanged_since_preview(
     })
 }
 
-/// The tenant's affected pools with their parents, before and after; each by depth and address.
+/// Returns the tenant's affected pools and their parents, as they are before and after the change. Both lists are
+/// sorted by depth and address.
 fn pool_trees_before_and_after(
     store: &Store,
     plan: &ValidatedPlan,
@@ -201,7 +204,7 @@ fn pool_trees_before_and_after(
         });
     let tree = |mut pools: Vec<(&Pool, u64)>| -> Vec<PlanPool> {
         pools.retain(|(pool, _)| pool.tenant == draft.tenant);
-        pools.sort_by_key(|(pool, _)| (pool.depth, pool.blocks.first().map(|it| it.cidr)));
+        pools.sort_by_key(|(pool, _)| (pool.depth, pool.blocks.first().map(|block| block.cidr)));
         let shown = pools.into_iter().take(PREVIEW_POOLS_MAX);
         shown
             .map(|(pool, claims)| to_plan_pool(pool, claims))
@@ -210,7 +213,8 @@ fn pool_trees_before_and_after(
     (tree(before.collect()), tree(after.collect()))
 }
 
-/// For a merge: the pool that stays with its new specification, then the others.
+/// Returns the views of a merge's pools: first the pool that stays, with its new specification, then the removed pools.
+/// Returns an empty list for any other change.
 fn merge_participant_views(store: &Store, plan: &ValidatedPlan) -> Vec<PoolView> {
     let draft = &plan.draft;
     let is_merge = draft

@@ -62,7 +62,8 @@ pub(super) fn draft_pool_split(
     for ((part, name), new) in parts.into_iter().zip(names).zip(vacant_pool_ids(store)) {
         let mut draft = pool_draft_with_blocks(store, id, Vec::from([part]));
         (draft.spec.name, draft.spec.aliases) = (name, aliases.clone());
-        // The ends of the old CIDRs stay reserved as exclusions. The parts of one subnet need no further ones.
+        // Only routed parts reserve the ends of their own CIDRs, since the other parts share a subnet. The ends of the
+        // old CIDRs stay reserved as exclusions.
         draft.spec.reservations = draft.spec.reservations.filter(|_| routed);
         redraft.pools.insert(new, draft);
     }
@@ -75,7 +76,7 @@ pub(super) fn draft_pool_split(
     Ok(redraft)
 }
 
-/// The blocks of the parts, by address. A CIDR that is no wider than a part is one part.
+/// Returns the blocks of a split's parts, sorted by address. A CIDR that is no wider than `length` stays whole.
 fn split_part_blocks(
     store: &Store,
     id: PoolId,
@@ -144,8 +145,8 @@ fn split_part_names(
     Ok(names)
 }
 
-/// The pool that stays keeps its settings. It gains the others' exclusions and, from siblings, the labels,
-/// annotations and description that it lacks.
+/// Drafts the merge of the pools `others` into the pool `id`, which keeps its settings. It gains the other pools'
+/// exclusions and controllers. From siblings it also gains the labels, annotations and description that it lacks.
 pub(super) fn draft_pool_merge(
     store: &Store,
     id: PoolId,
@@ -180,7 +181,8 @@ pub(super) fn draft_pool_merge(
         {
             check_claims_may_leave_pool(other)?;
             check_child_has_no_other_owner(spec, &other.spec)?;
-            // Once the mark is typed, its annotation is no reason to refuse the merge.
+            // With typed marks, `taken_from` holds the same fact. So the annotation is skipped if the pool has no room
+            // for it, which would fail the merge.
             if !is_typed || spec.annotations.len() < LABELS_MAX {
                 inherit_taken_from_annotation(spec, &other.spec);
             }
@@ -214,10 +216,9 @@ pub(super) fn draft_pool_merge(
 fn add_missing_exclusions(store: &Store, kept: &mut PoolSpec, other: &PoolSpec) {
     let joins = store.is_rule_active(VersionedRule::MergeJoinsEqualExclusions);
     for new in &other.exclude {
-        let is_listed = kept
-            .exclude
-            .iter()
-            .any(|it| (it.first, it.last, it.kind) == (new.first, new.last, new.kind));
+        let is_listed = kept.exclude.iter().any(|exclusion| {
+            (exclusion.first, exclusion.last, exclusion.kind) == (new.first, new.last, new.kind)
+        });
         if !joins || !is_listed {
             kept.exclude.push(new.clone());
         }
@@ -243,7 +244,10 @@ fn check_pools_mergeable(store: &Store, kept: PoolId, other: PoolId) -> Result<(
 
 fn add_missing_controllers(spec: &mut PoolSpec, other: &PoolSpec) -> Result<(), Rejection> {
     let listed: BTreeSet<Name> = spec.controllers.iter().cloned().collect();
-    let missing = other.controllers.iter().filter(|it| !listed.contains(*it));
+    let missing = other
+        .controllers
+        .iter()
+        .filter(|controller| !listed.contains(*controller));
     spec.controllers.extend(missing.cloned());
     count_limit_check(
         "controllers",
@@ -266,8 +270,9 @@ fn add_missing_metadata(spec: &mut PoolSpec, other: &PoolSpec) {
     }
 }
 
-/// The pool that stays keeps its manager, unless it gets the pods of a CNI network. Hosts that are back in the pool that they
-/// name are no longer taken in.
+/// Merges the manager and `taken_from` of `other` into `spec`, the draft of the pool `kept`. That pool keeps its
+/// manager unless `other` belongs to a CNI network, and never gains Terraform's marker. Its own name and aliases are
+/// not added to `taken_from`, because hosts that use those names are back in their pool.
 fn merge_marks(spec: &mut PoolSpec, kept: &PoolSpec, other: &PoolSpec) {
     if !kept
         .annotations
@@ -297,7 +302,8 @@ fn check_child_has_no_other_owner(parent: &PoolSpec, child: &PoolSpec) -> Result
     )))
 }
 
-/// Passes on that a dissolved child has taken in claims, unless they are back in the pool that their hosts name.
+/// Copies the annotation that names the source of taken-in claims from a merged child to its parent, if the parent has
+/// none. Does nothing if the annotation names the parent, because the claims are then back in their pool.
 fn inherit_taken_from_annotation(parent: &mut PoolSpec, child: &PoolSpec) {
     let Some((key, from)) = child
         .annotations
@@ -308,14 +314,15 @@ fn inherit_taken_from_annotation(parent: &mut PoolSpec, child: &PoolSpec) {
     let aliases = parent.aliases.iter().map(|alias| &alias.name);
     if aliases
         .chain([&parent.name])
-        .all(|it| it.as_str() != &**from)
+        .all(|name| name.as_str() != &**from)
     {
         let entry = parent.annotations.entry(key.clone());
         entry.or_insert_with(|| from.clone());
     }
 }
 
-/// The blocks of merged pools, with neighbours joined. Neighbours that were both the kept pool's stay apart.
+/// Returns the blocks of the merged pools, with adjacent blocks joined into one CIDR. Blocks stay apart if all of them
+/// are in `kept`, the CIDRs that the remaining pool had before.
 fn join_adjacent_blocks(blocks: &[PoolBlock], kept: &[Prefix]) -> Vec<PoolBlock> {
     let mut joined = Vec::new();
     for cidr in coalesce_blocks(blocks.iter().map(|block| block.cidr)) {

@@ -24,8 +24,10 @@ use super::draft::{
 use super::take_in::draft_claims_into_inserted_pool;
 use super::vlans::keep_vlan_domain;
 
-/// In one space, a pool's addresses belong to its ancestors too. So the former ancestors lose them, and the new
-/// ones gain them. In another space the block is simply free in the former parent.
+/// Drafts the move of a pool to another parent or space.
+///
+/// Within one space, a pool's addresses belong to its ancestors too, so the former ancestors lose them and the new
+/// ancestors gain them. After a move to another space, the pool's blocks are simply free in the former parent.
 pub(super) fn draft_pool_move(
     store: &Store,
     id: PoolId,
@@ -46,7 +48,7 @@ pub(super) fn draft_pool_move(
     let mut resized: Vec<(PoolId, PoolDraft)> = Vec::new();
     for above in old
         .iter()
-        .filter(|it| space == pool.space && !new.contains(it))
+        .filter(|ancestor| space == pool.space && !new.contains(ancestor))
     {
         let blocks = store.pool(*above).blocks.iter().flat_map(|whole| {
             let left = subtract_blocks(whole.cidr, &cidrs).into_iter();
@@ -57,7 +59,7 @@ pub(super) fn draft_pool_move(
             pool_draft_with_blocks(store, *above, blocks.collect()),
         ));
     }
-    for above in new.iter().filter(|it| !old.contains(it)) {
+    for above in new.iter().filter(|ancestor| !old.contains(ancestor)) {
         let there = store.pool(*above);
         let missing = cidrs
             .iter()
@@ -105,7 +107,8 @@ pub(super) fn draft_pool_move(
     Ok(redraft)
 }
 
-/// Checks that the pool may get this parent, whose ancestors are `above`.
+/// Checks that the pool may move below `parent`, or become a root if that is `None`. `above` lists the new parent and
+/// its ancestors.
 fn pool_move_check(
     store: &Store,
     id: PoolId,
@@ -131,7 +134,8 @@ fn pool_move_check(
     )))
 }
 
-/// The tenant's pools in its CIDRs become the new pool's children. It has default settings, unless it takes in claims.
+/// Drafts the insertion of a new pool. The tenant's pools that lie in `cidrs` at that place become its children. The
+/// new pool has default settings, unless it takes in claims or DHCP ranges of its parent.
 pub(super) fn draft_pool_insertion(
     store: &Store,
     tenant: TenantId,
@@ -158,7 +162,7 @@ pub(super) fn draft_pool_insertion(
     let mut redraft = PlanDraft::new(tenant);
     for id in inside {
         let pool = store.pool(id);
-        // The others are not moved, and so they conflict.
+        // Other tenants' pools and hosts' blocks are not moved, so a later check reports them as conflicts.
         if pool.tenant == tenant && !pool.is_host_block() {
             let draft = PoolDraft {
                 parent: Some(new),
@@ -203,7 +207,7 @@ pub(super) fn draft_pool_rename(
     if pool.spec.name == *name {
         return Ok(PlanDraft::new(pool.tenant));
     }
-    // A pool may take back a name that is an alias of no other pool.
+    // A pool may take back one of its aliases as its name, unless another pool has that alias too.
     if !store
         .index()
         .aliases
@@ -223,7 +227,8 @@ pub(super) fn draft_pool_rename(
     })
 }
 
-/// The parent and the space of a place.
+/// Returns the parent and the space of a pool at `place`. For a root pool the parent is `None`, and the space is
+/// `default` unless `place` names a space.
 fn resolve_parent_and_space(
     store: &Store,
     tenant: TenantId,
@@ -239,7 +244,7 @@ fn resolve_parent_and_space(
     })
 }
 
-/// A pool and its ancestors, upwards.
+/// Returns a pool and then its ancestors, from the parent to the root. The list is empty if `pool` is `None`.
 pub(super) fn ids_up_to_root(store: &Store, pool: Option<PoolId>) -> Vec<PoolId> {
     iter::successors(pool, |id| store.pool(*id).parent_id()).collect()
 }

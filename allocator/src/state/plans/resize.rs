@@ -1,4 +1,5 @@
-//! Drafts a resize, and finds the nearest size and place that work if it is not possible.
+//! Drafts and validates a resize. If the resize is blocked, the rejection suggests the nearest size that works, or a
+//! free block to add instead.
 
 use alloc::format;
 use alloc::string::String;
@@ -67,7 +68,8 @@ pub(super) fn validated_resize_plan(
     Err(Rejection::PlanBlocked(obstacle))
 }
 
-/// The block of this length around the pool's only CIDR, or the one in it that has its first holder.
+/// Returns the CIDR that a resize to this prefix length gives a pool with one CIDR. A wider CIDR contains the current
+/// CIDR. A narrower CIDR contains the address of the pool's first holder or, without holders, the pool's first address.
 pub(super) fn cidr_resized_to_length(
     store: &Store,
     id: PoolId,
@@ -115,7 +117,8 @@ fn draft_pool_resize(store: &Store, id: PoolId, cidrs: &[Prefix]) -> Result<Plan
     })
 }
 
-/// Checks that a CIDR that shrinks keeps its gateway, unless a rule chose it and no host uses it.
+/// Checks that a CIDR that shrinks keeps its gateway. The gateway may move only if the rule `First` or `Last` chose it
+/// and the pool has no hosts.
 fn check_shrink_keeps_gateway(
     store: &Store,
     id: PoolId,
@@ -140,7 +143,8 @@ fn check_shrink_keeps_gateway(
     )))
 }
 
-/// Sizes to try instead of a CIDR, the nearest first.
+/// Returns CIDRs of other sizes to try instead of the blocked `cidr`, the nearest size first. `old` lists the pool's
+/// current CIDRs that overlap `cidr`.
 fn alternative_cidr_sizes(store: &Store, id: PoolId, cidr: Prefix, old: &[Prefix]) -> Vec<Prefix> {
     let Some(first) = old.first() else {
         return Vec::new();
@@ -158,7 +162,8 @@ fn alternative_cidr_sizes(store: &Store, id: PoolId, cidr: Prefix, old: &[Prefix
         .collect()
 }
 
-/// A free block to add to the pool, in place of a CIDR that it cannot have.
+/// Returns a free block that the pool could add instead of the blocked `cidr`. Returns `None` if `cidr` shrinks the
+/// pool, or if no free block is found.
 fn suggest_additional_block(
     store: &Store,
     id: PoolId,
@@ -190,7 +195,8 @@ fn suggest_additional_block(
     })
 }
 
-/// Whether all of a block that the pool lacks is free in its parent or space.
+/// Whether every part of `cidr` that the pool does not have yet is free in the pool's parent or, for a root pool, in
+/// its space.
 fn is_growth_space_free(store: &Store, id: PoolId, cidr: Prefix) -> bool {
     let pool = store.pool(id);
     let is_free = |part: Prefix| match pool.parent_id() {

@@ -1,6 +1,7 @@
 //! Lets an inserted pool take in the claims of its parent that lie in its CIDRs.
 //!
-//! The hosts notice nothing: the new pool gets the parent's policy, sharing, subnet and gateway, and its exclusions there.
+//! The hosts notice nothing, because the new pool gets the parent's policy, sharing, subnet and gateway, and the
+//! parent's exclusions in those CIDRs.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -23,7 +24,8 @@ use crate::types::{Exclusion, Labels, PLAN_CLAIMS_MAX, PoolSpec, Prefix, Rejecti
 use super::complete::clip_exclusions_to_blocks;
 use super::draft::{PlanDraft, part_of_pool_block, unchanged_pool_draft};
 
-/// Extends the draft of an insertion, if claims or DHCP ranges of the parent lie in the new pool.
+/// Extends the draft of an insertion so that the pool `new` takes over the parent's claims and settings. Does nothing
+/// unless claims or DHCP ranges of the parent lie in `cidrs`.
 pub(super) fn draft_claims_into_inserted_pool(
     store: &Store,
     redraft: &mut PlanDraft,
@@ -39,7 +41,7 @@ pub(super) fn draft_claims_into_inserted_pool(
     let is_claim = |id: &AllocationId| store.allocation(*id).claim().is_some();
     let has_dhcp_clients = cidrs
         .iter()
-        .any(|it| parent.leased_range_overlapping(*it).is_some());
+        .any(|cidr| parent.leased_range_overlapping(*cidr).is_some());
     if !has_dhcp_clients && !taken_in.keys().any(is_claim) {
         return Ok(());
     }
@@ -66,8 +68,8 @@ pub(super) fn draft_claims_into_inserted_pool(
     Ok(())
 }
 
-/// The parent's claims in the CIDRs, and its reservations that overlap them. A claim whose tenant could not use the new pool
-/// stays, and so conflicts.
+/// Returns the parent's claims that lie in `cidrs` and its reservations that overlap them, each mapped to `new`. A
+/// claim whose tenant may not use the new pool is left out, so that a later check reports it as a conflict.
 fn allocations_to_transfer(
     store: &Store,
     new: PoolId,
@@ -109,7 +111,7 @@ fn allocations_to_transfer(
     Ok(taken_in)
 }
 
-/// Checks that no CNI plugin finds its claims by this pool.
+/// Checks that the pool is not a host's block or a CNI network's pool, since hosts find their claims by such a pool.
 pub(super) fn check_claims_may_leave_pool(pool: &Pool) -> Result<(), Rejection> {
     if !pool.is_host_block() && !pool.is_of_cni_network() {
         return Ok(());
@@ -145,18 +147,19 @@ fn spec_with_parent_settings(own: &PoolSpec, parent: &PoolSpec, cidrs: &[Prefix]
     }
 }
 
-/// The exclusions that a pool keeps when a child takes over the CIDRs. Its other hosts may still use a former gateway.
+/// Returns the exclusions that a pool keeps when a child takes over `cidrs`: their parts outside those CIDRs. The
+/// exclusion of a former gateway stays whole, because the pool's other hosts may still use that gateway.
 fn exclusions_outside(pool: &Pool, cidrs: &[Prefix]) -> Vec<Exclusion> {
     let rest = pool.blocks.iter().flat_map(|whole| {
         let parts = subtract_blocks(whole.cidr, cidrs).into_iter();
         parts.map(move |cidr| PoolBlock { cidr, ..*whole })
     });
     let rest: Vec<PoolBlock> = rest.collect();
-    let kept = pool.spec.exclude.iter().flat_map(|one| {
-        if is_former_gateway_exclusion(one) {
-            return Vec::from([one.clone()]);
+    let kept = pool.spec.exclude.iter().flat_map(|exclusion| {
+        if is_former_gateway_exclusion(exclusion) {
+            return Vec::from([exclusion.clone()]);
         }
-        clip_exclusions_to_blocks(core::slice::from_ref(one), &rest)
+        clip_exclusions_to_blocks(core::slice::from_ref(exclusion), &rest)
     });
     kept.collect()
 }

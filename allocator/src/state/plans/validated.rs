@@ -9,14 +9,16 @@ use crate::types::len_to_u64;
 
 use super::draft::PlanDraft;
 
-/// A change that can be committed.
+/// A completed draft, with the records and allocations that the commit needs.
 pub(super) struct ValidatedPlan {
     pub(super) draft: PlanDraft,
     /// The records of the drafted pools.
     pub(super) pools: BTreeMap<PoolId, Pool>,
-    /// The claims in the CIDRs that are replaced or taken in, each with its pool afterwards.
+    /// The claims in the CIDRs that are replaced or that an inserted pool takes in, each with its pool after the
+    /// change.
     pub(super) claims: Vec<(AllocationId, PoolId)>,
-    /// The reservations in those CIDRs, and those of gateways that child pools take over.
+    /// The reservations that the commit removes: all in the CIDRs that are replaced or taken in, and the reservations
+    /// of gateways whose addresses child pools take over.
     pub(super) reservations: Vec<AllocationId>,
 }
 
@@ -30,7 +32,7 @@ pub(super) fn pool_after_plan<'a>(
     drafted.unwrap_or_else(|| store.pool(id))
 }
 
-/// By how many the number of pools grows.
+/// Returns the net number of pools that the change adds, or 0 if it removes more pools than it creates.
 pub(super) fn added_pool_count(store: &Store, plan: &ValidatedPlan) -> u64 {
     let ids = plan.pools.keys();
     let new = ids.filter(|id| store.tables().pools.get(**id).is_none());

@@ -1,4 +1,5 @@
-//! Checks that a change of the plan neither joins two VLANs nor gives a domain one ID twice.
+//! Carries VLAN settings through moves and merges, and checks that a change of the plan neither joins two VLANs nor
+//! gives a domain the same ID twice.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -25,15 +26,17 @@ use super::complete::pool_and_ancestors_after_plan;
 use super::draft::{PoolDraft, format_truncated_list};
 use super::validated::{ValidatedPlan, pool_after_plan};
 
-/// A moved pool stays in its domain unless its new parent has one. Otherwise `next` could choose its ID again.
+/// Writes a moved pool's current VLAN domain and ranges into its draft, unless a new ancestor has a domain or belongs
+/// to another tenant. If the pool left its domain, `next` could choose the pool's ID again there.
 pub(super) fn keep_vlan_domain(store: &Store, pool: &Pool, draft: &mut PoolDraft) {
     let above = || {
         draft
             .parent
             .into_iter()
-            .flat_map(|it| pool_and_ancestors(store.tables(), store.pool(it)))
+            .flat_map(|parent| pool_and_ancestors(store.tables(), store.pool(parent)))
     };
-    let stays = above().all(|it| it.tenant == pool.tenant && it.spec.vlan.domain.is_none());
+    let stays = above()
+        .all(|ancestor| ancestor.tenant == pool.tenant && ancestor.spec.vlan.domain.is_none());
     if let Some(domain) = vlan_domain_of(store, pool).filter(|_| stays) {
         let ranges = effective_vlan_ranges(pool_and_ancestors(store.tables(), pool));
         draft.spec.vlan.domain = Some(domain.clone());
@@ -41,17 +44,17 @@ pub(super) fn keep_vlan_domain(store: &Store, pool: &Pool, draft: &mut PoolDraft
     }
 }
 
-/// The sentence of a preview about the pools whose effective ID or domain changes.
+/// Returns a note that lists the pools whose effective VLAN ID or domain changes, or `None` if there are none.
 pub(super) fn vlan_change_note(store: &Store, plan: &ValidatedPlan) -> Option<String> {
     let text = |id: Option<u16>, domain: Option<&Name>| {
-        let id = id.map_or_else(|| "none".into(), |it| it.to_string());
-        domain.map_or_else(|| id.clone(), |it| format!("{id} in the domain {it}"))
+        let id = id.map_or_else(|| "none".into(), |number| number.to_string());
+        domain.map_or_else(|| id.clone(), |name| format!("{id} in the domain {name}"))
     };
     let mut changes = BTreeSet::new();
     for (id, draft) in &plan.draft.pools {
         let lineage = || lineage_after_plan(store, plan, *id);
         let is = text(effective_vlan(lineage()), effective_vlan_domain(lineage()));
-        for source in draft.sources.iter().map(|it| store.pool(*it)) {
+        for source in draft.sources.iter().map(|source_id| store.pool(*source_id)) {
             let was = text(vlan_of(store, source), vlan_domain_of(store, source));
             if was != is && source.tenant == plan.draft.tenant {
                 changes.insert(format!("{} (from {was} to {is})", source.spec.name));
@@ -62,7 +65,8 @@ pub(super) fn vlan_change_note(store: &Store, plan: &ValidatedPlan) -> Option<St
         .then(|| format!("The VLAN changes for {}.", format_truncated_list(changes)))
 }
 
-/// Gives the draft of the pool that stays the VLAN of a sibling, if it has none.
+/// Checks that the VLANs of two merging pools do not conflict. `spec` is the draft of `kept`, the pool that stays. If
+/// that pool has no VLAN, it adopts the VLAN of a sibling that sets its own ID in the field `vlan` or in a domain.
 pub(super) fn merge_vlans(
     store: &Store,
     spec: &mut PoolSpec,
@@ -91,7 +95,8 @@ pub(super) fn merge_vlans(
     )))
 }
 
-/// Whether a pool's parameter overrides its label. A merge copies no parameters, so that label would become the ID.
+/// Whether a pool's parameter `vlan` overrides its label `vlan`. A merge copies no parameters, so if it copied that
+/// label, the label would become the merged pool's VLAN ID.
 pub(super) fn has_overridden_vlan_label(store: &Store, spec: &PoolSpec) -> bool {
     store.is_rule_active(VersionedRule::PoolsHaveVlans)
         && spec.vlan_label().and_then(vlan_id_in_text) != spec.own_vlan()
@@ -106,7 +111,7 @@ pub(super) fn plan_vlans_check(
     let mut has_new_domain = false;
     for (id, draft) in &plan.draft.pools {
         if draft.spec.vlan != VlanSettings::default()
-            && lineage(*id).any(|it| it.spec.tenant != draft.spec.tenant)
+            && lineage(*id).any(|ancestor| ancestor.spec.tenant != draft.spec.tenant)
         {
             return Err(plan_blocked_rejection(format!(
                 "The pool {} would lie in a pool of another tenant, and inherit its VLAN. Remove vlan, vlanDomain and vlanRanges first.",
@@ -114,8 +119,8 @@ pub(super) fn plan_vlans_check(
             )));
         }
         let domain = effective_vlan_domain(lineage(*id));
-        let mut sources = draft.sources.iter().map(|it| store.pool(*it));
-        has_new_domain |= sources.any(|it| vlan_domain_of(store, it) != domain);
+        let mut sources = draft.sources.iter().map(|source_id| store.pool(*source_id));
+        has_new_domain |= sources.any(|source| vlan_domain_of(store, source) != domain);
     }
     if !has_new_domain {
         return Ok(());

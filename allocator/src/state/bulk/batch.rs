@@ -3,8 +3,8 @@
 //! An atomic batch is a single revision: its operations run in order, each sees the effects of the earlier ones, and
 //! the first rejection rolls all of them back. In a non-atomic batch each operation is a separate change.
 //!
-//! A short request can name a thousand large claims, and every node builds the result. So the result has their metadata and
-//! network configurations only up to a share of the memory budget.
+//! A short request can name a thousand large claims, and every node builds the result. So the result includes the
+//! claims' metadata and network configurations only until it has used its share of the memory budget.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -83,6 +83,7 @@ pub(crate) fn batch_apply_non_atomic(
     Ok(Outcome::Batch(results))
 }
 
+/// Estimates how many bytes a batch's result copies from the state.
 /// Implements [`State::batch_answer_bytes`](crate::State::batch_answer_bytes).
 pub(crate) fn batch_answer_bytes(store: &Store, operations: &[Operation]) -> u64 {
     let config =
@@ -123,13 +124,15 @@ pub(crate) fn batch_answer_bytes(store: &Store, operations: &[Operation]) -> u64
     bytes.min(batch_response_bytes_max(store))
 }
 
-/// There is no limit before state version 4, which has the first budgets.
+/// Returns how many bytes a batch's result may copy from the state. There is no limit without a memory budget, and so
+/// none before state version 4, which introduced budgets.
 fn batch_response_bytes_max(store: &Store) -> u64 {
     let budget = store.memory_budget();
     budget.map_or(u64::MAX, MemoryBudget::batch_result_bytes_max)
 }
 
-/// The checks that can reject a batch as a whole.
+/// Checks the batch as a whole: the number of operations, that its tenant exists, and that every operation names that
+/// tenant.
 fn batch_check(store: &Store, tenant: &Name, operations: &[Operation]) -> Result<(), Rejection> {
     let limit = len_to_u64(BATCH_OPERATIONS_MAX);
     count_limit_check("operations", len_to_u64(operations.len()), limit)?;
@@ -151,13 +154,14 @@ fn batch_check(store: &Store, tenant: &Name, operations: &[Operation]) -> Result
     }
 }
 
-/// Takes the size of a claim's view from `room`, or abridges the view if it does not fit.
+/// Subtracts the size of the claim's view in `result` from `room`, the bytes that are left for the batch's result. If
+/// the view does not fit, removes its metadata, selector and network configuration instead.
 fn abridge_view_if_over_budget(
     mut result: Result<Outcome, Rejection>,
     room: &mut u64,
 ) -> Result<Outcome, Rejection> {
     let (bytes, view) = match &mut result {
-        // The request bounds the rest.
+        // Only the network configuration counts, because the request's size limits the rest of a new claim's view.
         Ok(Outcome::ClaimCreated(view)) => (network_config_footprint(&view.network_config), view),
         Ok(
             Outcome::ClaimRepeated(view)
@@ -177,7 +181,8 @@ fn abridge_view_if_over_budget(
     (spec.labels, spec.annotations, spec.description) = Default::default();
     if let ClaimFrom::Selector(_) = spec.from {
         spec.from = ClaimFrom::Pool(PoolRef {
-            tenant: Some(view.pool_tenant.clone()).filter(|it| *it != spec.tenant),
+            tenant: Some(view.pool_tenant.clone())
+                .filter(|pool_tenant| *pool_tenant != spec.tenant),
             name: view.pool.clone(),
         });
     }

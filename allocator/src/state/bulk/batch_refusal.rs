@@ -1,7 +1,7 @@
 //! Builds the error for a rejected atomic batch.
 //!
-//! The error describes the state before the batch. Its earlier operations were rolled back, so it must not mention the
-//! allocations that they made.
+//! The error describes the state before the batch. The operations before the failed operation were rolled back, so the
+//! error must not mention the allocations that they made.
 
 use core::mem::discriminant;
 
@@ -12,7 +12,8 @@ use crate::types::{AllocationView, Clash, Name, Operation, Prefix, Rejection};
 
 use super::operation::apply_batch_operation;
 
-/// The rejection of the operation at index `position`, after the whole batch was rolled back.
+/// Rewrites `refusal`, the rejection of the operation at index `position`, so that it describes the state before the
+/// batch. The caller has already rolled the batch back.
 pub(super) fn rejection_after_rollback(
     txn: &mut Txn<'_>,
     operations: &[Operation],
@@ -86,12 +87,12 @@ pub(super) fn rejection_after_rollback(
                 _ => refusal,
             }
         }
-        // These do not mention allocations.
+        // The other rejections do not mention allocations.
         other => other,
     }
 }
 
-/// Why the operation would be rejected on its own; `None` if it would succeed.
+/// Applies the operation on its own and rolls it back. Returns its rejection, or `None` if it succeeded.
 fn rejection_if_applied_alone(txn: &mut Txn<'_>, operation: &Operation) -> Option<Rejection> {
     let savepoint = txn.savepoint();
     let refused = apply_batch_operation(txn, operation).err();
@@ -99,7 +100,8 @@ fn rejection_if_applied_alone(txn: &mut Txn<'_>, operation: &Operation) -> Optio
     refused
 }
 
-/// A tenant's usage of the quota with that API name.
+/// Returns how much the operation's tenant uses of the quota with the API name `quota`. Returns `None` if the tenant
+/// does not exist, or if the quota is not on claims or addresses.
 fn tenant_quota_usage(store: &Store, operation: &Operation, quota: &str) -> Option<u128> {
     let tenant: &Name = match operation {
         Operation::CreateClaim(spec) => &spec.tenant,
@@ -127,13 +129,13 @@ fn clash_with_allocation(cidr: Prefix, held: &AllocationView) -> Clash {
     }
 }
 
-/// The number of claims in a batch that allocate from the same source as this one.
+/// Counts the batch's claims that allocate from the same source as `operation`, including `operation` itself.
 fn count_same_source_claims(operations: &[Operation], operation: &Operation) -> u32 {
     let Operation::CreateClaim(like) = operation else {
         return 0;
     };
-    let claims = operations
-        .iter()
-        .filter(|one| matches!(one, Operation::CreateClaim(spec) if spec.from == like.from));
+    let claims = operations.iter().filter(
+        |candidate| matches!(candidate, Operation::CreateClaim(spec) if spec.from == like.from),
+    );
     u32::try_from(claims.count()).unwrap_or(u32::MAX)
 }

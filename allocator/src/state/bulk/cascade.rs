@@ -1,8 +1,9 @@
 //! Cascading deletion of a pool, with the claims and child pools under it.
 //!
-//! It removes only what was allocated at or before a given revision, and never another tenant's objects. Blocks get no
-//! grace period, since their pool is being deleted; blocks that are already in one are freed too. The cost is
-//! proportional to the number of allocations under the pool.
+//! A cascade removes only what was allocated at or before a given revision, and never another tenant's objects. Blocks
+//! get no grace period, since their pool is being deleted, and blocks that are already in a grace period are freed too.
+//! A request with a limit is one *step*, which may leave objects for the next request. The cost is proportional to the
+//! number of allocations under the pool.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -56,7 +57,7 @@ struct CascadeDeleteStep {
     limit: usize,
     /// The objects to remove, in order: a pool's contents come before the pool.
     removals: Vec<CascadeRemoval>,
-    /// The reservations of those child pools, which count towards the step's limit.
+    /// The number of reservations in the child pools to remove. They count towards `limit`.
     reservations: usize,
     remaining: u64,
     newer_count: u64,
@@ -65,7 +66,8 @@ struct CascadeDeleteStep {
     /// The number of pools visited.
     pools: u32,
     surviving_pools: Vec<PoolId>,
-    /// Other tenants' claims and child pools, and the first of them.
+    /// The number of other tenants' claims, and the number of their child pools. `allocation_views` shows the first
+    /// few.
     other_tenants: (u64, u64),
     allocation_views: Vec<AllocationView>,
 }
@@ -132,7 +134,8 @@ fn cascade_decide(
         allocation_views: Vec::new(),
     };
     if pool.created_revision.max(pool.replanned_revision) > request.as_of_revision {
-        // A newer pool with the same name, or one that may have absorbed others since, which a late retry must not touch.
+        // The pool was created after the request's revision, or was replanned since and may have absorbed other pools.
+        // A late retry must not touch such a pool.
         decision.newer_count = 1;
         return Ok((id, decision));
     }
@@ -165,8 +168,8 @@ fn cascade_decide(
     Ok((id, decision))
 }
 
-/// Schedules the removal of a pool's contents, unless the limit on pools is exceeded. The recursion is as deep as
-/// the pool tree.
+/// Schedules the removal of a pool's contents, and returns what remains in the pool. Stops early once it has visited
+/// more than [`CASCADE_POOLS_MAX`] pools. The recursion is as deep as the pool tree.
 fn cascade_schedule_pool(
     store: &Store,
     decision: &mut CascadeDeleteStep,
@@ -225,7 +228,7 @@ fn cascade_schedule_allocation(
         given &= child.replanned_revision <= decision.as_of_revision;
     }
     match &allocation.holder {
-        // It is removed with the pool.
+        // A reservation is removed with its pool.
         Holder::Reservation { .. } => CascadeRemainder::Nothing,
         Holder::Claim(claim) if claim.tenant != decision.tenant => {
             decision.other_tenants.0 = decision.other_tenants.0.saturating_add(1);
@@ -310,7 +313,7 @@ fn to_cascade_removal(id: AllocationId, allocation: &Allocation) -> CascadeRemov
 }
 
 impl CascadeDeleteStep {
-    /// Schedules a removal in this step if the limit allows, and otherwise leaves it for a later one.
+    /// Schedules a removal in this step if the limit allows, and otherwise leaves it for a later step.
     fn schedule_removal(&mut self, end: CascadeRemoval) -> CascadeRemainder {
         if self.removals.len().saturating_add(self.reservations) < self.limit {
             self.removals.push(end);
@@ -320,8 +323,8 @@ impl CascadeDeleteStep {
         }
     }
 
-    /// Schedules the removal of a child pool with its reservations. If these exceed the limit, it gets a step of its
-    /// own.
+    /// Schedules the removal of a child pool with its reservations. If they do not fit into the limit, the pool waits
+    /// for a later step. The first removal of a step is always scheduled, even if it exceeds the limit.
     fn schedule_child_removal(&mut self, pool: PoolId, reservations: usize) -> CascadeRemainder {
         let ending = self.removals.len().saturating_add(self.reservations);
         let room = self.limit.saturating_sub(ending);
@@ -333,7 +336,7 @@ impl CascadeDeleteStep {
         CascadeRemainder::Nothing
     }
 
-    /// Counts an object that stays for the given reason.
+    /// Counts an object that stays for the reason `left`, and returns `left`.
     fn tally_remaining_object(&mut self, left: CascadeRemainder) -> CascadeRemainder {
         let counted = match left {
             CascadeRemainder::NewerAllocations => &mut self.newer_count,

@@ -1,4 +1,4 @@
-//! Applies one operation of a batch, with the checks that a command of its own would get.
+//! Applies one operation of a batch, with the same checks of the pool limit and the memory alarm as a single command.
 
 use crate::state::access::pool_limit::operation_within_pool_limit;
 use crate::state::claim_sources::claim_create;

@@ -26,7 +26,7 @@ use crate::types::{
 
 /// The allocations that a bulk release ends.
 struct BulkReleaseDecision {
-    /// In order of address.
+    /// The allocations to release, sorted by address.
     allocations: Vec<AllocationId>,
     already_ended: u64,
     remaining: u64,
@@ -110,7 +110,8 @@ fn listed_release_decide(
     })
 }
 
-/// Finds the tenant's allocation that a reference identifies; `None` if it has ended.
+/// Finds the allocation of the tenant's claim that `holding` identifies. Returns `None` if the allocation has ended, is
+/// in its grace period, or is another holder's in another tenant's pool.
 fn find_referenced_allocation(
     store: &Store,
     tenant: TenantId,
@@ -157,8 +158,8 @@ fn find_referenced_allocation(
     }
 }
 
-/// Checks that an allocation that was not found has really ended: the events must not show it elsewhere in the
-/// tenant.
+/// Checks that an allocation that was not found at its block has really ended. Fails if its generation belongs to a
+/// live claim of the tenant with another block or space.
 fn check_generation_not_live(
     store: &Store,
     tenant: TenantId,
@@ -186,7 +187,7 @@ fn check_generation_not_live(
     }
 }
 
-/// Releases the allocations as individual releases would, and counts them by pool.
+/// Releases each allocation in the same way as a single release does, and returns their number for each pool.
 pub(super) fn allocations_release(
     txn: &mut Txn<'_>,
     allocations: &[AllocationId],
@@ -213,7 +214,7 @@ pub(super) fn to_release_tallies(store: &Store, pools: &BTreeMap<PoolId, u64>) -
     pools.iter().map(tally).collect()
 }
 
-/// Checks that the request's revision is not in the future.
+/// Checks that the request's revision is not in the future, and was not lost in a restore.
 pub(super) fn check_revision_not_future(
     store: &Store,
     as_of_revision: u64,
@@ -248,8 +249,8 @@ pub(super) fn check_release_limit(limit: Option<u32>) -> Result<(), Rejection> {
     }
 }
 
-/// The first `limit` allocations by address, and the number remaining. Without a limit, all of them, unless they are
-/// too many for one command.
+/// Returns the first `limit` allocations by address, and the number of the remaining allocations. Without a limit,
+/// returns all allocations, or fails if there are more than [`RELEASE_BLOCKS_MAX`].
 fn take_lowest_allocations(
     mut matching: Vec<(Prefix, AllocationId)>,
     limit: Option<u32>,

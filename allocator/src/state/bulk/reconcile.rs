@@ -44,7 +44,7 @@ const IDLE_SCOPES_REMOVED_MAX: usize = 16;
 #[derive(Default)]
 struct HolderAllocations {
     allocations: Vec<AllocationId>,
-    /// The last revision at which any of them changed.
+    /// The last revision at which any of these allocations changed.
     changed_revision: u64,
 }
 
@@ -96,7 +96,7 @@ pub(crate) fn owners_reconcile(
     Ok(reconcile_commit(txn, tenant, request, decision, missing))
 }
 
-/// The live holders that have no allocation, inside or outside the scope.
+/// Returns the live holders that have no allocation in the tenant, whether inside or outside the scope.
 fn live_holders_without_allocation(store: &Store, tenant: TenantId, live: &Live) -> Vec<Box<str>> {
     match live {
         Live::Owners(owners) => {
@@ -218,7 +218,7 @@ fn reported_live_holder_keys<'a>(
     }
 }
 
-/// The claims' allocations in a scope.
+/// Returns the allocations of the tenant's claims that the scope covers.
 fn allocations_in_reconcile_scope<'s>(
     store: &'s Store,
     tenant: TenantId,
@@ -237,16 +237,16 @@ fn allocations_in_reconcile_scope<'s>(
             let claim = |id: &AllocationId| store.allocation(*id).claim();
             Box::new(
                 claims
-                    .take_while(move |id| claim(id).is_some_and(|one| one.tenant == tenant))
+                    .take_while(move |id| claim(id).is_some_and(|record| record.tenant == tenant))
                     .filter(move |id| {
-                        claim(id).is_some_and(|one| claim_has_all_labels(one, labels))
+                        claim(id).is_some_and(|record| claim_has_all_labels(record, labels))
                     }),
             )
         }
     }
 }
 
-/// Decides whether an absent holder's claims are released now, or it stays a suspect.
+/// Decides whether an absent holder's claims are released in this call, or the holder is recorded as a suspect.
 fn absent_holder_decide(
     store: &Store,
     decision: &mut ReconcileDecision,
@@ -260,7 +260,7 @@ fn absent_holder_decide(
         let id = index.find_suspect(store.tables(), scope, &holder)?;
         Some((id, store.tables().suspect(id)))
     });
-    // Activity since it became a suspect shows that it was live then.
+    // If the holder's claims changed after it became a suspect, the holder was live then, and its suspicion restarts.
     let still_suspect =
         existing.filter(|(_, suspect)| group.changed_revision <= suspect.first_revision);
     let suspect = match still_suspect {
@@ -269,7 +269,7 @@ fn absent_holder_decide(
             ..suspect.clone()
         },
         None => SuspectedOrphan {
-            // A new scope gets its id when it is created.
+            // A new scope has no ID yet. `reconcile_commit` fills the ID in.
             scope: decision.scope.unwrap_or_default(),
             holder,
             first_ms: now_ms,
@@ -306,7 +306,8 @@ fn is_scope_idle(store: &Store, seen_ms: u64) -> bool {
     seen_ms.saturating_add(SCOPE_IDLE_MS) <= store.clock().now_ms()
 }
 
-/// The idle scopes to remove: this call's own scope if it is idle, then those unused for longest.
+/// Returns the idle scopes to remove: first `own`, which is this call's scope if that is idle, and then the scopes that
+/// have been unused for longest.
 fn idle_scopes(store: &Store, own: Option<ReconcileScopeId>) -> Vec<ReconcileScopeId> {
     let seen = store.index().suspects.scopes_by_last_use.iter();
     let others = seen
@@ -327,7 +328,7 @@ fn check_scope_and_suspect_limits(
 ) -> Result<(), Rejection> {
     let index = &store.index().suspects;
     let forgotten = |id: &ReconcileScopeId| index.suspects_of_scope(store.tables(), *id).count();
-    // The removed scopes may be another tenant's, which does not lower this tenant's count.
+    // A removed scope may belong to another tenant, and then does not lower this tenant's counts.
     let is_own = |id: &&ReconcileScopeId| store.tables().scope(**id).tenant == tenant;
     let (scopes, suspects) = index.scope_and_suspect_counts(tenant);
     let suspects = suspects
@@ -512,7 +513,8 @@ fn validate_reconcile_request(request: &Reconcile) -> Result<(), Rejection> {
     count_limit_check(what, len_to_u64(live), len_to_u64(LIVE_MAX))
 }
 
-/// The key that groups one holder's blocks: the claim's owner (`true`), or else its name.
+/// Returns the key that groups one holder's blocks: `(true, owner)` if the claim has an owner, and otherwise
+/// `(false, claim name)`.
 fn holder_group_key(claim: &Claim) -> (bool, &str) {
     claim.owner().map_or_else(
         || (false, claim.name.as_str()),

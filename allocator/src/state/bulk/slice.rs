@@ -1,7 +1,8 @@
-//! Applies the write of a slice: a change of its pool, an atomic batch of its clusters, and their order.
+//! Applies the write of a slice: a change of its pool, an atomic batch of its clusters' claims, and the clusters'
+//! order. A slice is a `SliceConfig` of `KubeSlice`, stored as a pool with one claim for each Kubernetes cluster.
 //!
-//! The sender decides from a read which claims are clusters. That is safe because the write applies only to that version of
-//! the pool and its allocations.
+//! The sender reads the pool first, and decides which of its claims are clusters. That is safe because the write is
+//! rejected if the pool or its allocations have changed since that read.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -29,6 +30,7 @@ use crate::types::{
 use super::batch::operations_apply_atomic;
 use super::cascade::pool_cascade_delete;
 
+/// Returns the record of the pool's last write as a slice, or `None` if there is no such pool or record.
 /// Implements [`State::slice_record`](crate::State::slice_record).
 pub(crate) fn slice_record<'s>(
     store: &'s Store,
@@ -61,7 +63,8 @@ pub(crate) fn slice_write(txn: &mut Txn<'_>, write: &SliceWrite) -> Result<Outco
                 if_revision: None,
                 changes: changes.clone(),
             };
-            // A pool that was created by hand may lack one, and would give the subnet away at once.
+            // A pool that was created by hand may have no grace period. Without a grace period, another claim could get
+            // a leaving cluster's subnet at once.
             if store.pool(id).spec.lifecycle.grace() == 0 && !clusters.leaving.is_empty() {
                 edit.changes
                     .push(PoolChange::GraceSeconds(Some(SLICE_GRACE_SECONDS)));
@@ -90,7 +93,8 @@ fn unchanged_slice_find(store: &Store, version: &SliceVersion) -> Result<PoolId,
     Ok(id)
 }
 
-/// A closed pool has the backup's clusters, so even a removal by index could hit the wrong one.
+/// Finds a slice's pool, and rejects the write if the pool is closed. A closed pool has the backup's list of clusters,
+/// so even a removal by index could remove the wrong cluster.
 fn open_slice_find(store: &Store, tenant: &Name, pool: &Name) -> Result<PoolId, Rejection> {
     let id = pool_find_or_reject(store, tenant, pool)?;
     if store.pool(id).is_closed() {
@@ -102,7 +106,8 @@ fn open_slice_find(store: &Store, tenant: &Name, pool: &Name) -> Result<PoolId, 
     Ok(id)
 }
 
-/// The caller rolls back after a rejection.
+/// Releases the claims of the leaving clusters, creates the claims of the joining clusters, and stores the slice's
+/// record. The caller must roll back after a rejection.
 fn slice_clusters_change(
     txn: &mut Txn<'_>,
     id: PoolId,
@@ -139,7 +144,7 @@ fn slice_clusters_change(
             )));
         }
     }
-    // A release can delete a carved pool.
+    // Look the pool up again, because a release can delete a carved pool.
     let id = pool_find_or_reject(txn.store(), &spec.tenant, &spec.name)?;
     slice_record_store(txn, id, record);
     Ok(Outcome::SliceWritten(
@@ -148,7 +153,8 @@ fn slice_clusters_change(
     ))
 }
 
-/// The record gets a revision and an event of its own only if the write has changed nothing else.
+/// Stores the slice's record in its pool, if the record has changed. The pool gets a new revision and an event for this
+/// only if the write has changed nothing else.
 fn slice_record_store(txn: &mut Txn<'_>, id: PoolId, record: &SliceRecord) {
     let before = txn.store().pool(id);
     if before.slice.as_deref() == Some(record) {
@@ -172,6 +178,8 @@ fn reason_of_failed_operation(rejection: Rejection) -> Rejection {
     let Rejection::BatchRefused { reasons, .. } = rejection else {
         return rejection;
     };
-    let failed = reasons.into_iter().find(|it| *it != Rejection::NotApplied);
+    let failed = reasons
+        .into_iter()
+        .find(|reason| *reason != Rejection::NotApplied);
     failed.expect("a refused batch has a failed operation")
 }

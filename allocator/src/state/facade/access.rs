@@ -8,12 +8,13 @@ use crate::types::{Bearer, CredentialKind, CredentialView, Name, NodeGrant, Page
 use super::State;
 
 impl State {
-    /// The revision at which access control was enabled.
+    /// The revision at which access control was enabled; `None` if it is off. It is 0 while a restored cluster awaits
+    /// its first token.
     pub fn access_since(&self) -> Option<u64> {
         self.store.meta().access_since
     }
 
-    /// The credential of a bearer.
+    /// The credential of a bearer, such as a token's hash; `None` if the bearer is unknown.
     pub fn credential_of(&self, bearer: &Bearer) -> Option<Held> {
         credential_of(&self.store, bearer)
     }
@@ -44,7 +45,8 @@ impl State {
         credentials_list(&self.store, kind, after, limit)
     }
 
-    /// Whether a grant is for all pools, or lists this name or an alias of the whole pool.
+    /// Whether a grant of the role `node` covers the pool: the grant lists no pools, or lists this name or an alias of
+    /// the whole pool.
     pub fn node_lists(&self, grant: &NodeGrant, pool: &Name) -> bool {
         node_lists(&self.store, grant, pool)
     }

@@ -37,12 +37,13 @@ impl State {
         history_list(&self.store, filter, after, limit)
     }
 
-    /// The history key after all allocations that were removed before a revision.
+    /// The key from which [`State::history`] skips all allocations that were removed before a revision. `None` means
+    /// that the list starts at the beginning.
     pub fn history_before(&self, revision: u64) -> Option<HistoryKey> {
         history_before(&self.store, revision)
     }
 
-    /// The changes of the claims that have had a name, from a key on.
+    /// Lists the changes of the claims that have had this name, newest first, starting after the key `after`.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::ClaimNotFound`].
@@ -56,7 +57,7 @@ impl State {
         claim_changes(&self.store, tenant, name, after, limit)
     }
 
-    /// The changes of the pools that have had a name, from a key on.
+    /// Lists the changes of the pools that have had this name, newest first, starting after the key `after`.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
@@ -80,7 +81,7 @@ impl State {
         changes_list(&self.store, filter, after, limit)
     }
 
-    /// The newest changes, oldest first.
+    /// The newest `count` changes, oldest first.
     pub fn last_changes(&self, count: u64) -> Vec<ChangeView> {
         last_changes(&self.store, count)
     }
@@ -88,7 +89,7 @@ impl State {
     /// The events after a position.
     ///
     /// # Errors
-    /// [`Compacted`] if one of them was dropped.
+    /// [`Compacted`] if an event after that position was dropped.
     pub fn events_after(
         &self,
         after: EventId,
@@ -101,7 +102,8 @@ impl State {
         pool_last_changed_at(&self.store, tenant, pool, revision)
     }
 
-    /// A tenant's pools by name. `is_wanted` gets the revision of a pool's last change, and whether it has aliases.
+    /// Lists a tenant's pools that `is_wanted` accepts, by name. `is_wanted` gets the revision of a pool's last change,
+    /// and whether the pool has aliases.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`].
@@ -120,10 +122,10 @@ impl State {
         pools_by_name_or_alias(&self.store, tenant, name).is_ok()
     }
 
-    /// Lists the events after one, or from the oldest.
+    /// Lists the events after the position `after`, or from the oldest event if it is `None`.
     ///
     /// # Errors
-    /// [`Compacted`] where events after that one have been dropped.
+    /// [`Compacted`] if an event after that position was dropped.
     pub fn events(
         &self,
         after: Option<EventId>,
@@ -153,8 +155,8 @@ impl State {
         lookup_at(&self.store, tenant, space, query, moment)
     }
 
-    /// The spaces that a block of the tenant has moved from, or in which an allocation around it has ended: at most `limit`
-    /// of them, among the first 2,000.
+    /// Up to `limit` spaces that a block of the tenant has moved from, or in which an allocation that contains the
+    /// block has ended. Examines the ended allocations of at most 2,000 spaces.
     pub fn former_spaces(&self, tenant: &Name, query: Prefix, limit: usize) -> Vec<Name> {
         former_spaces(&self.store, tenant, query, limit)
     }
@@ -164,8 +166,8 @@ impl State {
         searched_history(&self.store)
     }
 
-    /// Like [`State::found`], for a cursor of [`SearchedHistory::records`]. It also returns the change that ended those values, if
-    /// the history still has it.
+    /// Like [`State::found`], for a cursor of [`SearchedHistory::records`]. Also returns the change that released the
+    /// object or replaced the matching values, if the history still has that change.
     pub fn found_in_history(
         &self,
         tenant: Option<&Name>,
@@ -175,12 +177,14 @@ impl State {
         found_in_history(&self.store, tenant, place, matches)
     }
 
-    /// The last state of a released claim, with the request that restores it as its `spec`. Without a generation, it is the
-    /// name's latest release. `is_not_leased` confirms that no DHCP client has got the address.
+    /// The last state of a released claim, whose `spec` is the request that restores the claim. Without a generation,
+    /// it chooses the latest release of that name. With `is_not_leased`, the caller confirms that no DHCP client has
+    /// the address.
     ///
     /// # Errors
-    /// [`Rejection::ClaimNotFound`] if the history lacks it; [`Rejection::AddressTaken`] if the block is kept for another claim;
-    /// [`Rejection::PlanBlocked`] if the claim was not released, or its name is in use; those for a missing tenant or pool.
+    /// [`Rejection::ClaimNotFound`] if the history lacks the claim; [`Rejection::AddressTaken`] if the block is kept
+    /// for another claim; [`Rejection::PlanBlocked`] if the claim was not released, or its name is in use; a not-found
+    /// rejection for a missing tenant or pool.
     pub fn claim_to_restore(
         &self,
         (tenant, name): (&Name, &Name),
@@ -203,13 +207,14 @@ impl State {
     /// Checks that all events after that position are still retained.
     ///
     /// # Errors
-    /// [`Compacted`] if one was dropped, or if the revision was lost in a restore.
+    /// [`Compacted`] if such an event was dropped, or if the revision was lost in a restore.
     pub fn events_reach(&self, after: EventId) -> Result<(), Compacted> {
         events_reach(&self.store, after)
     }
 
     /// Up to `limit` events after a position that match a filter. Examines at most 2,000 events, and resolves the
-    /// objects of at most `limit`. The page ends at [`PAGE_VIEW_BYTES`]. A position in the future yields no events.
+    /// objects of at most `limit` events. The page ends at [`PAGE_VIEW_BYTES`](crate::memory::PAGE_VIEW_BYTES). A
+    /// position in the future yields no events.
     ///
     /// # Errors
     /// [`Compacted`] if events after that position have been dropped.

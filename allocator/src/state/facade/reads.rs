@@ -38,17 +38,20 @@ use crate::types::{
 use super::State;
 
 impl State {
-    /// An estimate of what a batch's result repeats from the state: existing and released claims, and pools' settings.
+    /// Estimates how many bytes a batch's result copies from the state: existing and released claims, and the network
+    /// configuration of their pools.
     pub fn batch_answer_bytes(&self, operations: &[Operation]) -> u64 {
         batch_answer_bytes(&self.store, operations)
     }
 
-    /// The record of a pool's last write as a slice.
+    /// The parts of a `SliceConfig` that its last write stored with the pool; `None` if the pool does not exist or has
+    /// no such record.
     pub fn slice_record(&self, tenant: &Name, pool: &Name) -> Option<&SliceRecord> {
         slice_record(&self.store, tenant, pool)
     }
 
-    /// The next deadline by the log clock; `None` if there is none.
+    /// The log clock time of the next deadline of an allocation, an empty pool or a former DHCP range; `None` if there
+    /// is no deadline.
     pub fn next_due_ms(&self) -> Option<u64> {
         next_due_ms(&self.store)
     }
@@ -74,7 +77,7 @@ impl State {
     /// One class.
     ///
     /// # Errors
-    /// [`Rejection::TenantNotFound`], [`ClassRefusal::NotFound`].
+    /// [`Rejection::TenantNotFound`], [`ClassRefusal::NotFound`](crate::types::ClassRefusal::NotFound).
     pub fn class(&self, tenant: &Name, class: &Name) -> Result<ClassView, Rejection> {
         Ok(class_view(
             &self.store,
@@ -124,8 +127,9 @@ impl State {
         pool_family(&self.store, tenant, pool)
     }
 
-    /// Lists a pool's free blocks: those of one length by address, or the maximal ones by size and then address.
-    /// Returns at most `limit`, capped at 2,000, and none for a length that is invalid in the family.
+    /// Lists a pool's free blocks of `prefix_length` by address or, without a length, its maximal free blocks by size
+    /// and then address. Returns at most `limit` blocks, capped at 2,000, and none for a length that is invalid in the
+    /// family.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
@@ -139,7 +143,7 @@ impl State {
         free_blocks(&self.store, tenant, pool, prefix_length, limit)
     }
 
-    /// How many free blocks a pool has: of one length, or maximal ones.
+    /// Counts a pool's free blocks of `prefix_length` or, without a length, its maximal free blocks.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
@@ -181,7 +185,7 @@ impl State {
         tenants_among(&self.store, among, filter, after, limit)
     }
 
-    /// One pool, or an alias as a pool.
+    /// The pool of that name. For an alias, returns a view that presents the alias as one pool.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
@@ -211,7 +215,8 @@ impl State {
         claim_get(&self.store, tenant, claim)
     }
 
-    /// Claims of a tenant by name. With the phase `Released`, its blocks in a grace period, by generation.
+    /// Lists a tenant's claims by name. If the filter asks for the phase `Released`, lists the tenant's blocks in a
+    /// grace period instead, by generation.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`].
@@ -240,7 +245,8 @@ impl State {
         allocations_list(&self.store, tenant, filter, after, limit)
     }
 
-    /// The allocation of exactly that block. If there are several, as for a claim of a whole child pool, the innermost.
+    /// The allocation of exactly that block. If there are several, as for a claim of a whole child pool, returns the
+    /// innermost.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::AllocationNotFound`].
@@ -258,9 +264,9 @@ impl State {
         released_claim(&self.store, tenant, claim)
     }
 
-    /// The blocks of the wanted claim names, by name: the active one, and then the released ones, the latest first. With
-    /// `replanned_at`, only those that a change of the plan at that revision may have put into another pool, and that have had
-    /// no event since.
+    /// Lists the blocks of the claim names that `is_wanted` accepts, by name. A name's active block comes first, and
+    /// then its released blocks, the latest first. With `replanned_at`, lists only the blocks that a change of the plan
+    /// at that revision may have put into another pool, and that have had no event since.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`].
@@ -347,7 +353,7 @@ impl State {
         searched_snapshot(&self.store, tenant)
     }
 
-    /// The object that is currently at a cursor, if it belongs to that tenant and matches.
+    /// The object that is currently at a search cursor; `None` unless it exists, belongs to that tenant and matches.
     pub fn found(
         &self,
         tenant: Option<&Name>,

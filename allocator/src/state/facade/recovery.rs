@@ -17,8 +17,8 @@ use crate::types::{
 use super::State;
 
 impl State {
-    /// The reports of a tenant's hosts since the last restore, by name. A tenant that the backup lacks has none. A caller
-    /// with the role `node` sees only its own.
+    /// The reports of a tenant's hosts since the last restore, by host name. The list is empty if the tenant does not
+    /// exist, as when the backup lacks it. A caller with the role `node` sees only its own report.
     pub fn host_reports(
         &self,
         tenant: &Name,
@@ -42,7 +42,7 @@ impl State {
         recovery_status(&self.store)
     }
 
-    /// The cluster was restored, and no operator has ended the recovery yet.
+    /// Whether the cluster was restored, and no operator has ended the recovery yet.
     pub fn is_recovering(&self) -> bool {
         is_recovering(&self.store)
     }
@@ -52,7 +52,8 @@ impl State {
         &self.store.meta().restores
     }
 
-    /// The end of the restored state; it names pools only during the recovery. A restore before state version 7 has none.
+    /// What is known about the last writes in the state that was restored last. It lists the recently written pools
+    /// only during the recovery. `None` if there was no restore, or only before state version 7.
     pub fn restored_tail(&self) -> Option<&RestoredTail> {
         self.store.meta().restored_tail.as_deref()
     }
@@ -62,8 +63,8 @@ impl State {
         has_roll_call(&self.store, tenant)
     }
 
-    /// The restore that lost this revision, if only another cluster can have had it: it lies in the range that a restore
-    /// skipped, or far ahead, where another restore of the same backup began.
+    /// The restore that lost this revision; `None` unless only another cluster can have had the revision. Such a
+    /// revision lies in the range that a restore skipped, or far ahead, where another restore of the same backup began.
     pub fn restore_that_lost(&self, revision: u64) -> Option<&Restore> {
         restore_that_lost(&self.store, revision)
     }
@@ -74,8 +75,9 @@ impl State {
         awaits_first_token(&self.store)
     }
 
-    /// Makes this the state of a cluster that has yet to form, with the newest state version and all pools closed. Tokens are
-    /// revoked unless they are to be kept; a cluster that had access control then waits for its first token.
+    /// Turns a backup's state into the state of a cluster that has yet to form, with the newest state version and all
+    /// pools closed. Unless `options.keep_tokens` is set, all tokens are revoked, and a cluster that had access control
+    /// waits for its first token.
     pub fn restore(&mut self, options: RestoreOptions) -> Restored {
         restore_to_version(&mut self.store, options, rules::NEWEST)
     }
@@ -94,8 +96,8 @@ impl State {
         restore_replayed(&mut self.store, options, completeness)
     }
 
-    /// How far a restore of this state reaches, given how far its backup does. During a recovery, the state still lacks what
-    /// the previous backup lacked.
+    /// How complete a restore of this state would be, given the completeness of its backup, which is `None` for an
+    /// ordinary backup file. During a recovery, the state still lacks the writes that the previous backup lacked.
     pub fn restorable_completeness(&self, backup: Option<Completeness>) -> Option<Completeness> {
         restorable_completeness(&self.store, backup)
     }

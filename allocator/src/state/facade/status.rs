@@ -8,7 +8,7 @@ use crate::types::{Activated, MemoryBudget, MemoryUse, Settings};
 use super::State;
 
 impl State {
-    /// The number that increases by one with each command that changes something; initially 0.
+    /// The current revision. It starts at 0, and increases with each command that changes something.
     pub fn revision(&self) -> u64 {
         self.store.meta().revision
     }
@@ -18,7 +18,7 @@ impl State {
         self.store.meta().generation
     }
 
-    /// Id of the cluster, once it is formed.
+    /// The cluster's ID; `None` until the cluster is formed.
     pub fn cluster_id(&self) -> Option<u128> {
         self.store.meta().cluster_id
     }
@@ -48,7 +48,7 @@ impl State {
         current_settings(&self.store)
     }
 
-    /// The memory that the state takes.
+    /// The estimated memory use of the state.
     pub fn memory_use(&self) -> MemoryUse {
         self.store.memory_use()
     }
@@ -58,7 +58,7 @@ impl State {
         self.store.memory_budgets()
     }
 
-    /// The budget that applies: the smallest.
+    /// The memory budget that applies, which is the smallest; `None` if no voter has reported a budget.
     pub fn memory_budget(&self) -> Option<MemoryBudget> {
         self.store.memory_budget()
     }
@@ -68,7 +68,8 @@ impl State {
         &self.store.meta().corrections
     }
 
-    /// The correction that has left the dates of the events around a time uncertain.
+    /// The correction of wall time that has left the dates of the events around `at_ms` uncertain; `None` if no
+    /// correction has.
     pub fn uncertain_correction(&self, at_ms: u64) -> Option<&Correction> {
         uncertain_correction(&self.store, at_ms)
     }

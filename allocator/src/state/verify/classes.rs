@@ -10,7 +10,8 @@ use crate::types::Name;
 
 use super::{VerifyFailure, check_invariant};
 
-/// Invariant 21, and 7 for the index of classes.
+/// Checks that each class which a class, pool or claim refers to exists, and that a range claim names exactly its
+/// carved pool's block (invariant 21). Also checks the index of classes (invariant 7).
 pub(super) fn verify_classes(store: &Store) -> Result<(), VerifyFailure> {
     let mut index = ClassIndex::default();
     let exists = |tenant, class: Option<&Name>| {
@@ -30,7 +31,7 @@ pub(super) fn verify_classes(store: &Store) -> Result<(), VerifyFailure> {
     for (id, allocation) in store.tables().allocations.iter() {
         let Some((claim, choice)) = allocation
             .claim()
-            .and_then(|it| Some((it, it.class_choice()?)))
+            .and_then(|claim| Some((claim, claim.class_choice()?)))
         else {
             continue;
         };

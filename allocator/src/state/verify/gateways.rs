@@ -16,7 +16,7 @@ use crate::types::Prefix;
 
 use super::{VerifyFailure, check_invariant};
 
-/// Invariant 22: each pool has the next hops of its effective routes.
+/// Checks that each pool stores the next hops of its effective routes (invariant 22).
 pub(super) fn verify_next_hops(store: &Store) -> Result<(), VerifyFailure> {
     store.tables().pools.iter().try_for_each(|(_, pool)| {
         check_invariant(
@@ -27,7 +27,8 @@ pub(super) fn verify_next_hops(store: &Store) -> Result<(), VerifyFailure> {
     })
 }
 
-/// Invariant 22, and 7 for the index of gateways.
+/// Checks that each pool reserves exactly the gateways that apply to it (invariant 22). Also checks the index of
+/// gateways (invariant 7).
 pub(super) fn verify_gateways(store: &Store) -> Result<(), VerifyFailure> {
     let mut index = GatewayIndex::default();
     let mut children: BTreeMap<(PoolId, Prefix), PoolId> = BTreeMap::new();
@@ -54,10 +55,10 @@ pub(super) fn verify_gateways(store: &Store) -> Result<(), VerifyFailure> {
             .iter()
             .filter(|_| store.is_rule_active(VersionedRule::GatewaysAreReserved));
         let tenants: Vec<_> = pool_and_ancestors(store.tables(), pool)
-            .map(|it| it.tenant)
+            .map(|pool| pool.tenant)
             .collect();
         for (block, tenant) in
-            blocks.flat_map(|block| tenants.iter().map(move |it| (block.cidr, *it)))
+            blocks.flat_map(|block| tenants.iter().map(move |tenant| (block.cidr, *tenant)))
         {
             let key = |address, id| ((tenant, pool.space.clone(), address), id);
             for (((.., address), user), role) in index
@@ -71,7 +72,7 @@ pub(super) fn verify_gateways(store: &Store) -> Result<(), VerifyFailure> {
                     *parent == id && cidr.contains_address(*address)
                 });
                 let is_own = pool.defaults_to_single_address()
-                    && pool.blocks.iter().any(|it| it.gateway == Some(*address));
+                    && pool.blocks.iter().any(|own| own.gateway == Some(*address));
                 if is_own && is_in_child {
                     expected.insert(*address, GatewayRole::InChild);
                 } else if !is_own

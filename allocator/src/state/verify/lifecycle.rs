@@ -10,7 +10,8 @@ use crate::types::{Phase, len_to_u64};
 
 use super::{VerifyFailure, check_invariant, verify_index};
 
-/// Invariant 13, and 7 for the indexes of grace periods and deadlines.
+/// Checks that each allocation's phase agrees with its holder, lease and grace period (invariant 13). Also checks the
+/// indexes of grace periods and deadlines (invariant 7).
 pub(super) fn verify_lifecycle(store: &Store) -> Result<(), VerifyFailure> {
     let (lifecycle, tables) = (&store.index().lifecycle, store.tables());
     for (_, allocation) in tables.allocations.iter() {

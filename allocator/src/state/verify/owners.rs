@@ -9,7 +9,7 @@ use crate::state::store::Store;
 
 use super::{VerifyFailure, check_invariant, verify_index};
 
-/// Invariant 7 for the index of owners.
+/// Checks that the index of owners has exactly the claims, grace periods and pools with an owner (invariant 7).
 pub(super) fn verify_owners(store: &Store) -> Result<(), VerifyFailure> {
     let (index, tables) = (&store.index().owners, store.tables());
     let is_owned = |allocation: &Allocation| allocation.claim().and_then(Claim::owner).is_some();
@@ -41,7 +41,8 @@ pub(super) fn verify_owners(store: &Store) -> Result<(), VerifyFailure> {
     Ok(())
 }
 
-/// Invariant 16, and 7 for the indexes of scopes and suspects.
+/// Checks that each scope's tenant and each suspect's scope exist, and that neither record is dated in the future
+/// (invariant 16). Also checks the indexes of scopes and suspects (invariant 7).
 pub(super) fn verify_suspects(store: &Store) -> Result<(), VerifyFailure> {
     let (index, tables) = (&store.index().suspects, store.tables());
     let (now_ms, revision) = (store.clock().now_ms(), store.meta().revision);

@@ -1,4 +1,4 @@
-//! Consistency checks for what changes of the plan rewrite: the sources of pools, and aliases.
+//! Consistency checks for the sources and aliases of pools, which changes of the plan rewrite.
 
 use alloc::format;
 use alloc::string::String;
@@ -15,7 +15,7 @@ use crate::types::{Alias, ChildBlock, Name, PoolCidr, PoolSource, Prefix, SPACE_
 
 use super::{VerifyFailure, check_invariant};
 
-/// Invariant 19.
+/// Checks that each pool's specification names its current parent or space, and its current blocks (invariant 19).
 pub(super) fn verify_pool_sources(store: &Store) -> Result<(), VerifyFailure> {
     for (_, pool) in store.tables().pools.iter() {
         check_invariant(pool_source_is_consistent(store, pool), 19, || {
@@ -28,7 +28,7 @@ pub(super) fn verify_pool_sources(store: &Store) -> Result<(), VerifyFailure> {
 fn pool_source_is_consistent(store: &Store, pool: &Pool) -> bool {
     let (spec, blocks) = (&pool.spec, pool.cidrs());
     let lists = |cidrs: &[PoolCidr]| {
-        let listed: Vec<Prefix> = cidrs.iter().map(|one| one.cidr).collect();
+        let listed: Vec<Prefix> = cidrs.iter().map(|pool_cidr| pool_cidr.cidr).collect();
         listed == blocks
     };
     match (&spec.source, pool.parent_id()) {
@@ -52,7 +52,8 @@ fn pool_source_is_consistent(store: &Store, pool: &Pool) -> bool {
     }
 }
 
-/// Invariant 20, and 7 for the index of aliases.
+/// Checks that each alias has addresses, all in its pool, and is not the name of a pool (invariant 20). Also checks the
+/// index of aliases (invariant 7).
 pub(super) fn verify_aliases(store: &Store) -> Result<(), VerifyFailure> {
     let mut index = AliasIndex::default();
     for (id, pool) in store.tables().pools.iter() {
@@ -64,7 +65,7 @@ pub(super) fn verify_aliases(store: &Store) -> Result<(), VerifyFailure> {
                 && pool_find(store, pool.tenant, &alias.name).is_none()
         };
         let is_valid = aliases.iter().all(is_valid_alias)
-            && aliases.is_sorted_by(|one, next| one.name < next.name);
+            && aliases.is_sorted_by(|alias, next| alias.name < next.name);
         check_invariant(is_valid, 20, || {
             format!("aliases of pool {}", pool.spec.name)
         })?;

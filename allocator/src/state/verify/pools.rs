@@ -18,7 +18,8 @@ use crate::types::{Count, Family, Strategy, add_counts};
 
 use super::{AllocationsByPool, VerifyFailure, check_invariant};
 
-/// Invariant 15.
+/// Checks that every address which a pool excludes is reserved or allocated, that the pool reserves nothing else, and
+/// that its policy violations are counted (invariant 15).
 pub(super) fn verify_excluded_reservations(
     store: &Store,
     allocations: &AllocationsByPool<'_>,
@@ -67,7 +68,7 @@ pub(super) fn verify_excluded_reservations(
     Ok(())
 }
 
-/// Invariant 17.
+/// Checks that each pool's network configuration is within the limits (invariant 17).
 pub(super) fn verify_network_configs(store: &Store) -> Result<(), VerifyFailure> {
     for (_, pool) in store.tables().pools.iter() {
         let is_valid = check_network_config(&pool.spec.network_config, pool.family).is_ok();
@@ -78,7 +79,7 @@ pub(super) fn verify_network_configs(store: &Store) -> Result<(), VerifyFailure>
     Ok(())
 }
 
-/// Invariant 7 for the indexes of cross-tenant allocations, of child blocks and of selectors.
+/// Checks the indexes of cross-tenant allocations, child blocks, empty pools and selectors (invariant 7).
 pub(super) fn verify_cross_pool_indexes(store: &Store) -> Result<(), VerifyFailure> {
     let mut foreign = CrossTenantIndex::default();
     for (id, allocation) in store.tables().allocations.iter() {
@@ -126,7 +127,8 @@ pub(super) fn verify_cross_pool_indexes(store: &Store) -> Result<(), VerifyFailu
     })
 }
 
-/// Invariant 14.
+/// Checks that only a `NextFit` pool has a cursor, and that exactly the `LeastUtilized` pools keep their CIDRs ordered
+/// by utilization (invariant 14).
 pub(super) fn verify_strategies(
     store: &Store,
     allocations: &AllocationsByPool<'_>,
@@ -137,7 +139,7 @@ pub(super) fn verify_strategies(
             .tables()
             .pool_statuses
             .get(id)
-            .and_then(|one| one.cursor);
+            .and_then(|status| status.cursor);
         let is_valid = cursor.is_none_or(|cursor| {
             pool.spec.strategy == Strategy::NextFit && Family::of(cursor) == pool.family
         });

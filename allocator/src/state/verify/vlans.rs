@@ -10,7 +10,8 @@ use crate::types::{VlanChoice, vlan_id_in_text};
 
 use super::{VerifyFailure, check_invariant};
 
-/// Invariant 25, and 7 for the index of VLANs.
+/// Checks that a pool's VLAN label and parameter repeat its field `vlan` (invariant 25). Also checks the index of VLANs
+/// (invariant 7).
 pub(super) fn verify_vlans(store: &Store) -> Result<(), VerifyFailure> {
     let mut index = VlanIndex::default();
     for (id, pool) in store.tables().pools.iter() {
@@ -19,7 +20,7 @@ pub(super) fn verify_vlans(store: &Store) -> Result<(), VerifyFailure> {
         let copies = [spec.own_vlan(), spec.vlan_label().and_then(vlan_id_in_text)];
         let agrees = copies
             .iter()
-            .all(|it| it.map(VlanChoice::Id) == spec.vlan.id);
+            .all(|copy| copy.map(VlanChoice::Id) == spec.vlan.id);
         check_invariant(spec.vlan.id.is_none() || agrees, 25, || {
             format!("the VLAN of pool {}", spec.name)
         })?;

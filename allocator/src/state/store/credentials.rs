@@ -27,7 +27,7 @@ impl Txn<'_> {
             .record_undo(UndoEntry::CredentialRemoved(id, credential));
     }
 
-    /// Replaces a credential with one that has the same specification.
+    /// Replaces a credential's record. The specification must not change, because the indexes are not updated.
     pub(crate) fn credential_replace(&mut self, id: CredentialId, credential: Credential) {
         self.store.add_to_digest_and_memory(
             table::CREDENTIALS_TABLE_ID,

@@ -9,14 +9,14 @@ use super::Store;
 use super::index::usage::AddOrRemove;
 
 impl Store {
-    /// Implements [`State::digest`](crate::State::digest).
+    /// Returns the sum of the hashes of all records. Implements [`State::digest`](crate::State::digest).
     pub(crate) fn digest(&self) -> u128 {
         let meta = self.current_meta_record();
         self.digest_sum
             .wrapping_add(RecordHasher::default().hash_record(table::META_TABLE_ID, 0, &meta))
     }
 
-    /// The metadata record, with the current bounds of the history's rings.
+    /// The metadata record, with the current range of sequence numbers of each history table.
     pub(super) fn current_meta_record(&self) -> Meta {
         Meta {
             events: (
@@ -35,7 +35,7 @@ impl Store {
         }
     }
 
-    /// Counts a record that is added, in the digest and in the memory.
+    /// Adds a new record's hash to the digest, and its size to the memory counters.
     pub(super) fn add_to_digest_and_memory<T: Serialize + MemoryFootprint>(
         &mut self,
         table: u8,

@@ -11,7 +11,7 @@ impl Store {
         Some(self.allocation_start_event(generation)?.revision)
     }
 
-    /// The event with which an allocation began.
+    /// The event with which an allocation began; `None` if that event is no longer retained.
     pub(crate) fn allocation_start_event(&self, generation: u64) -> Option<&Event> {
         let ring = &self.tables.events;
         let number = self

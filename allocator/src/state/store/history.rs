@@ -16,7 +16,8 @@ use super::journal::{NewEvent, UndoEntry};
 use super::txn::Txn;
 
 impl Txn<'_> {
-    /// The id of a text that is about to be referred to.
+    /// Interns a text and returns its id, which is `None` for the empty text. The caller must then store a record that
+    /// refers to the text, because this adds no reference.
     pub(crate) fn text_intern(&mut self, text: &str) -> InternedStringId {
         if text.is_empty() {
             return None;
@@ -30,7 +31,7 @@ impl Txn<'_> {
         slot_to_string_id(slot)
     }
 
-    /// Appends an event at the current revision.
+    /// Appends an event at the command's revision, and creates that revision if necessary.
     pub(crate) fn event_push(&mut self, new_event: NewEvent) {
         let requester = self.actor();
         let actor = self.text_intern(requester.actor);
@@ -66,7 +67,7 @@ impl Txn<'_> {
         self.store.record_undo(UndoEntry::EventPushed);
     }
 
-    /// Interns a pool's routing domain, for a record that is about to refer to it.
+    /// Interns the name of a pool's space, for a record that is about to refer to it.
     pub(crate) fn intern_pool_space(&mut self, pool: PoolId) -> InternedStringId {
         let space = self.store.tables.pool(pool).space.clone();
         self.text_intern(space.as_str())
@@ -136,17 +137,17 @@ impl Store {
         events.saturating_add(self.index.ended.bytes)
     }
 
-    /// The bound on bytes: the setting, or less if memory is short.
+    /// The history's limit in bytes: the setting, or less if the memory budget leaves less room.
     pub(crate) fn events_bytes_max(&self) -> u64 {
         let budget = self.memory_budget();
-        let room = budget.map_or(u64::MAX, |it| {
-            it.history_bytes_max(self.memory.to_memory_use())
+        let room = budget.map_or(u64::MAX, |budget| {
+            budget.history_bytes_max(self.memory.to_memory_use())
         });
         self.meta.bounds.bytes.min(room)
     }
 
-    /// Drops up to `most` events that exceed a retention limit, oldest first, with the history records of the
-    /// allocations that they ended and of the values that they replaced.
+    /// Drops up to `most` events that exceed a retention limit, oldest first. Also drops the history records of the
+    /// allocations that those events ended, and of the values that they replaced.
     pub(crate) fn drop_expired_events(&mut self, most: u64) {
         for _ in 0..most {
             let Some(event) = self.drop_oldest_expired_event() else {

@@ -12,9 +12,9 @@ use super::tables::Tables;
 /// The ids and reference counts of the interned strings.
 #[derive(Debug, Default)]
 pub(crate) struct StringInterner {
-    /// Reference counts by id.
+    /// The reference count of each string, by its slot in the table of strings.
     references: Vec<u32>,
-    /// How many of those references are from history records that use the string as a tenant name.
+    /// For each string, how many of its references are from history records that use it as a tenant name.
     history_tenant_uses: Vec<u32>,
     by_text: OrderedIndex,
 }
@@ -27,7 +27,7 @@ impl StringInterner {
         })?)
     }
 
-    /// Indexes a string that is about to be stored under an id.
+    /// Indexes a string that is about to be stored in `slot`.
     pub(crate) fn add(&mut self, tables: &Tables, slot: u32, text: &Arc<str>) {
         let added = self
             .by_text

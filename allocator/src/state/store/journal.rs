@@ -79,7 +79,7 @@ pub(crate) struct Savepoint {
     has_new_revision: bool,
     ordinal: u32,
     swept: Swept,
-    /// The journal's length, if this savepoint is nested in another.
+    /// The journal's length when this savepoint was opened; `None` for the outermost savepoint.
     outer_journal_len: Option<usize>,
 }
 
@@ -151,7 +151,7 @@ impl Txn<'_> {
         );
     }
 
-    /// Rolls back the writes of an attempt that is rejected.
+    /// Runs `attempt`, and rolls back its writes if it is rejected.
     pub(crate) fn with_rollback_on_rejection<T>(
         &mut self,
         attempt: impl FnOnce(&mut Self) -> Result<T, Rejection>,
@@ -165,7 +165,7 @@ impl Txn<'_> {
         result
     }
 
-    /// Undoes one write. Journaling is off here, so this is not recorded.
+    /// Undoes one write. Journaling is off during a rollback, so the undoing adds no journal entry.
     fn undo_write(&mut self, undo: UndoEntry) {
         match undo {
             UndoEntry::TenantInserted(id) => self.tenant_remove(id),

@@ -7,7 +7,7 @@ use crate::record::{
 };
 use crate::types::SuspectHolder;
 
-/// The bits for a release's serial number in a key, below the prefix length.
+/// The number of low bits in a key's tail that hold a release's serial number. The prefix length is above them.
 pub(super) const RELEASE_SERIAL_BITS: u32 = 56;
 const RELEASE_SERIAL_MASK: u64 = (1 << RELEASE_SERIAL_BITS) - 1;
 
@@ -32,7 +32,8 @@ impl<'a> GracePeriodHolder<'a> {
         }
     }
 
-    /// Ids are below 2^31: one bit is left for the kind.
+    /// The index key for this holder, with `tail` as its last part. Ids are below 2^31, which leaves one bit to tell an
+    /// owner from a claim's name.
     pub(crate) fn key(&self, tail: u64) -> IndexKey<'a> {
         let low = u64::from(self.pool) << 1_u32 | u64::from(self.is_owner);
         IndexKey {
@@ -116,7 +117,8 @@ pub(super) fn suspect_key(suspect: &SuspectedOrphan) -> IndexKey<'_> {
     suspect_holder_key(suspect.scope, &suspect.holder)
 }
 
-/// Ids are below 2^31: one bit is left for the kind.
+/// The key of a suspect, by scope and holder. Ids are below 2^31, which leaves one bit to tell an owner from a claim's
+/// name.
 pub(super) fn suspect_holder_key(scope: ReconcileScopeId, holder: &SuspectHolder) -> IndexKey<'_> {
     let head = u64::from(scope) << 1_u32 | u64::from(holder.is_owner());
     IndexKey::from_text(head, holder.as_str())

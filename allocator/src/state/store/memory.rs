@@ -11,9 +11,10 @@ use super::tables::Tables;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[expect(clippy::struct_field_names, reason = "units go last")]
 pub(crate) struct MemoryCounts {
-    /// Tenants, pools, classes, allocations, scopes, suspects and credentials.
+    /// The bytes of tenants, pools, classes, allocations, scopes, suspects and credentials.
     pub(crate) objects_bytes: u64,
-    /// Interned texts. They are apart from the objects, since any command may add its actor.
+    /// The bytes of interned texts. They are counted apart from the objects, because any command may intern its actor's
+    /// name.
     texts_bytes: u64,
     pub(crate) history_bytes: u64,
 }
@@ -72,7 +73,7 @@ impl MemoryCounts {
     }
 }
 
-/// The alarm, as it was when the current command began.
+/// A raised memory alarm, with the objects' memory use and limit at the start of the current command.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct MemoryAlarm {
     pub(crate) used_bytes: u64,
@@ -80,17 +81,17 @@ pub(crate) struct MemoryAlarm {
 }
 
 impl Store {
-    /// Implements [`State::memory_use`](crate::State::memory_use).
+    /// Returns the state's estimated memory use. Implements [`State::memory_use`](crate::State::memory_use).
     pub(crate) fn memory_use(&self) -> MemoryUse {
         self.memory.to_memory_use()
     }
 
-    /// Implements [`State::memory_budgets`](crate::State::memory_budgets).
+    /// Returns the voters' budgets. Implements [`State::memory_budgets`](crate::State::memory_budgets).
     pub(crate) fn memory_budgets(&self) -> &[MemoryBudget] {
         &self.meta.memory_budgets
     }
 
-    /// Implements [`State::memory_budget`](crate::State::memory_budget).
+    /// Returns the smallest budget. Implements [`State::memory_budget`](crate::State::memory_budget).
     pub(crate) fn memory_budget(&self) -> Option<MemoryBudget> {
         let budgets = self.memory_budgets().iter().copied();
         budgets.min_by_key(|budget| budget.bytes)

@@ -126,7 +126,7 @@ impl Txn<'_> {
     pub(crate) fn clear_recovery(&mut self) {
         let meta = &mut self.store.meta;
         meta.recovering = false;
-        // The digest of every entry covers this record, so the list of pools must not stay.
+        // Drop the list of pools, because the metadata record is hashed again for the digest of every entry.
         if let Some(tail) = &mut meta.restored_tail {
             Arc::make_mut(tail).recent_pools = Vec::new();
         }

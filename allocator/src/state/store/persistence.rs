@@ -19,7 +19,7 @@ use super::memory::MemoryCounts;
 use super::tables::{InconsistencyReason, Tables};
 
 impl Store {
-    /// Implements [`State::snapshot`](crate::State::snapshot).
+    /// Takes a snapshot, and starts a new epoch. Implements [`State::snapshot`](crate::State::snapshot).
     pub(crate) fn snapshot(&mut self) -> Snapshot {
         let snapshot = self.current_snapshot();
         self.epoch = self.epoch.saturating_add(1);
@@ -46,6 +46,7 @@ impl Store {
         }
     }
 
+    /// Builds a store and its indexes from a snapshot's pages.
     /// Implements [`State::from_pages`](crate::State::from_pages).
     pub(crate) fn from_pages(
         pages: impl IntoIterator<Item = (PageKey, Page)>,
@@ -86,7 +87,7 @@ impl Store {
         Ok(store)
     }
 
-    /// The planted bug `LeaseForgotten`.
+    /// The planted bug `LeaseForgotten`: removes one live allocation from the indexes of deadlines.
     fn inject_lease_forgotten_bug(&mut self) {
         let tables = &self.tables;
         let lifecycle = &mut self.index.lifecycle;

@@ -17,12 +17,13 @@ const REFUSAL_POOLS_MAX: usize = 8;
 pub(crate) struct PoolLimit {
     pub(crate) permission: Permission,
     pub(crate) tenant: Name,
-    /// The listed pools, except those below another one, with their names.
+    /// The pools that the role lists, with their names. A pool below another listed pool is left out.
     pub(crate) listed: BTreeMap<PoolId, Name>,
 }
 
 impl PoolLimit {
-    /// Whether a pool is listed or below a listed one, in the tree that `pool` describes.
+    /// Whether the pool `id` is listed or lies below a listed pool. `pool` looks up a pool's record, so that the caller
+    /// can choose the tree before or after a command.
     pub(crate) fn contains<'p>(
         &self,
         id: PoolId,
@@ -42,10 +43,13 @@ impl PoolLimit {
         }))
     }
 
-    /// The refusal does not name a pool of another tenant.
+    /// The refusal of a write in a pool outside the limit. It names the pool only if the pool belongs to the role's
+    /// tenant.
     pub(crate) fn refuse_outside(&self, pool: Option<&Pool>) -> Rejection {
-        let own = pool.filter(|it| it.spec.tenant == self.tenant);
-        self.refuse(PoolLimitCause::Outside(own.map(|it| it.spec.name.clone())))
+        let own = pool.filter(|pool| pool.spec.tenant == self.tenant);
+        self.refuse(PoolLimitCause::Outside(
+            own.map(|pool| pool.spec.name.clone()),
+        ))
     }
 }
 
@@ -54,7 +58,7 @@ pub(crate) fn is_within_pool_limit(store: &Store, limit: Option<&PoolLimit>, id:
     limit.is_none_or(|limit| limit.contains(id, |id| store.tables.pools.get(id)))
 }
 
-/// Refuses a command that has a pool limit.
+/// Refuses the command with `cause` if it has a pool limit.
 pub(crate) fn refuse_limited_role(
     limit: Option<&PoolLimit>,
     cause: PoolLimitCause,

@@ -77,7 +77,8 @@ impl Txn<'_> {
         self.store.tables.allocations.next_ids(count)
     }
 
-    /// Adds the gateways that a pool names or contains to the result of `take_changed_gateways`, as a write of the pool does.
+    /// Marks the gateways that a pool names or contains as changed, as a write of the pool does.
+    /// `take_changed_gateways` then returns them.
     pub(crate) fn mark_gateways_changed(&mut self, id: PoolId) {
         let root = self.store.pool_index(id).root_tenant;
         let Store { index, tables, .. } = self.store;
@@ -86,7 +87,8 @@ impl Txn<'_> {
             .mark_gateways_changed(tables, tables.pool(id), root);
     }
 
-    /// Returns the addresses whose gateway role the writes of pools may have changed since the last call.
+    /// Returns the addresses that may have become or ceased to be gateways, or changed their gateway role, through the
+    /// writes of pools since the last call.
     pub(crate) fn take_changed_gateways(&mut self) -> BTreeSet<(TenantId, Name, Address)> {
         take(&mut self.store.index.gateways.dirty_addresses)
     }

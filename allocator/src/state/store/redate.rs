@@ -23,7 +23,8 @@ struct TimestampCorrector<'a> {
     correction: &'a Correction,
 }
 
-/// Replaces the records of a table that `Dates::$redated` changes.
+/// Replaces each record of a table for which the method `$redated` of [`TimestampCorrector`] returns a different
+/// record.
 macro_rules! rewrite {
     ($store:ident, $correction:ident, $table:ident, $id:ident, $redated:ident) => {
         let places: Vec<_> = $store
@@ -49,7 +50,8 @@ macro_rules! rewrite {
 }
 
 impl Txn<'_> {
-    /// Sets the wall time back to the last stamp, and redates the records. The journal cannot undo this write.
+    /// Sets the wall time back to the last stamp, and redates the records. `first` is the sequence number of the first
+    /// event to redate. The journal cannot undo this write.
     pub(crate) fn apply_time_correction(&mut self, correction: Correction, first: u64) {
         self.store.meta.clock.reset_wall_time_to_stamp();
         self.store.correct_timestamps(&correction, first);
@@ -134,7 +136,8 @@ impl Store {
 }
 
 impl TimestampCorrector<'_> {
-    /// The corrected value of a time that was read from the state's clock at a revision.
+    /// The corrected value of a time that was read from the state's clock at `revision`, which is `None` if the
+    /// revision is unknown.
     fn correct_time_at_revision(&self, at_ms: u64, revision: Option<u64>) -> u64 {
         let ring = &self.store.tables.events;
         let oldest_ms = ring
@@ -208,17 +211,19 @@ impl TimestampCorrector<'_> {
         ended
     }
 
-    /// No view shows the times of a replaced pool.
+    /// Corrects the times of a replaced claim or reservation. A replaced pool stays as it is, because no view shows its
+    /// times.
     fn correct_replaced(&self, mut replaced: Replaced) -> Replaced {
-        if let ReplacedRecord::Claim(it) | ReplacedRecord::Reservation(.., it) =
+        if let ReplacedRecord::Claim(allocation) | ReplacedRecord::Reservation(.., allocation) =
             &mut replaced.record
         {
-            *it = self.correct_allocation(it.clone());
+            *allocation = self.correct_allocation(allocation.clone());
         }
         replaced
     }
 
-    /// `released`: the revision of the release, if there was one.
+    /// Corrects the times in a claim's lifecycle. `released` is the revision of the release, and is used only if the
+    /// claim has a grace period.
     fn correct_lifecycle(&self, lifecycle: &mut Option<Arc<Lifecycle>>, released: u64) {
         let Some(shared) = lifecycle else {
             return;
@@ -289,7 +294,8 @@ impl TimestampCorrector<'_> {
         tenant
     }
 
-    /// The expiry stays: it was stated by a node's own clock, which may have been right.
+    /// Corrects when a credential was created and last used. The expiry stays, because it came from a node's own clock,
+    /// which may have been right.
     fn correct_credential(&self, mut credential: Credential) -> Credential {
         credential.created_at_ms =
             self.correct_time_at_revision(credential.created_at_ms, Some(credential.revision));

@@ -1,9 +1,10 @@
-//! Keeps the records that a write replaces, so that the history shows the values of each time.
+//! Keeps the records that a write replaces, so that the history can show an object's values at any past time.
 //!
-//! 1. The write layer calls this module, so no command can omit it.
+//! 1. The store's own writes call this module, so no command can omit it.
 //! 2. A revision keeps each record once, as it was before that revision.
-//! 3. Nothing is kept if the later record still shows the earlier state, as after a confirmation or a release. Nor is the
-//!    deadline of a renewed lease, or the pool of a claim, which follows from the pools of that time.
+//! 3. Nothing is kept if the later record still shows the earlier state, as after a confirmation or a release. The old
+//!    deadline of a renewed lease is not kept either. Nor is a claim's former pool, which follows from the pools of
+//!    that time.
 
 use alloc::boxed::Box;
 
@@ -18,21 +19,21 @@ use super::journal::UndoEntry;
 use super::txn::Txn;
 
 impl Txn<'_> {
-    /// Keeps a claim's allocation that was just replaced with the one at `id`.
+    /// Keeps `before`, the record that the allocation at `id` has just replaced, if the write edited the claim.
     pub(super) fn keep_edited_claim(&mut self, before: &Allocation, id: AllocationId) {
         let after = self.store.tables.allocation(id);
         let (Some(old), Some(new)) = (before.claim(), after.claim()) else {
             return;
         };
-        let confirmation = |it: &Allocation| it.lifecycle()?.in_use_revision;
-        let times = |it: &Allocation| it.lifecycle()?.returned;
+        let confirmation = |allocation: &Allocation| allocation.lifecycle()?.in_use_revision;
+        let times = |allocation: &Allocation| allocation.lifecycle()?.returned;
         let is_edited = old.extras != new.extras
             || old.asked != new.asked
             || old.requested_lifecycle() != new.requested_lifecycle()
-            // A recovery may rewrite the rest.
+            // A recovery may rewrite the following values.
             || times(before) != times(after)
             || before.length_before_growth() != after.length_before_growth()
-            || confirmation(before).is_some_and(|it| Some(it) != confirmation(after))
+            || confirmation(before).is_some_and(|revision| Some(revision) != confirmation(after))
             || (before.grace_period().is_some() && before.revision != after.revision);
         if is_edited && before.generation == after.generation {
             let key = ReplacedKey::Generation(before.generation);
@@ -44,7 +45,8 @@ impl Txn<'_> {
 
     /// Keeps a pool that was just replaced or removed.
     pub(super) fn keep_replaced_pool(&mut self, id: PoolId, before: &Pool) {
-        // A restore closes and opens every pool, and each write of a slice changes its record. Their copies would displace the history.
+        // Ignore changes of the closure and the slice record. A restore closes and opens every pool, and each write of
+        // a slice changes its pool, so copies of those pools would displace the rest of the history.
         let is_same = |after: &Pool| {
             *before
                 == Pool {
@@ -123,7 +125,7 @@ impl Store {
                 .tables
                 .replaced
                 .get(number)
-                .is_some_and(|it| it.revision <= revision)
+                .is_some_and(|oldest| oldest.revision <= revision)
             && let Some(replaced) = self.tables.replaced.pop_oldest(self.epoch)
         {
             self.clean_up_replaced_record(number, &replaced);

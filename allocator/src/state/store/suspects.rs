@@ -21,7 +21,7 @@ impl Txn<'_> {
         id
     }
 
-    /// Records a call for a scope, which keeps its id.
+    /// Records the epoch and the time of a scope's latest reconcile. The scope keeps its id.
     pub(crate) fn mark_scope_reconciled(&mut self, id: ReconcileScopeId, epoch: u64) {
         let scope = self.store.scope_remove(id);
         let seen = ReconcileScopeRecord {
@@ -79,7 +79,8 @@ impl Txn<'_> {
             .record_undo(UndoEntry::Suspects(SuspectUndo::Replaced(id, before)));
     }
 
-    /// Undoes one write. Journaling is off here, so this is not recorded.
+    /// Undoes one write of a scope or suspect. Journaling is off during a rollback, so the undoing adds no journal
+    /// entry.
     pub(super) fn undo_suspect_write(&mut self, undo: SuspectUndo) {
         match undo {
             SuspectUndo::ScopeInserted(id) => {

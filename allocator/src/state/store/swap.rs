@@ -1,8 +1,8 @@
 //! Exchanges many pools and allocations in one write, for changes of the plan.
 //!
-//! The states between the single records of such a change would contradict the invariants, so the write has three
-//! steps: take the old records out of the indexes, exchange all records, and index the new ones. It is undone by a
-//! swap with the old records.
+//! If such a change wrote one record at a time, the states in between would violate the invariants. The write therefore
+//! has three steps: take the old records out of the indexes, exchange all records, and index the new records. A swap
+//! with the old records undoes the write.
 
 use alloc::vec::Vec;
 
@@ -13,7 +13,7 @@ use super::tables::RecordSwap;
 use super::txn::Txn;
 
 impl Txn<'_> {
-    /// Exchanges the records. The result must satisfy invariants 1 to 3.
+    /// Exchanges the records. The result must satisfy invariants 1 to 3 of [`crate::state`].
     pub(crate) fn swap_records(&mut self, mut swap: RecordSwap) {
         let lifted = self
             .store

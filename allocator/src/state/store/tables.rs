@@ -22,7 +22,7 @@ use super::keys::{
 pub(crate) struct Tables {
     pub(crate) tenants: Slab<Tenant, { size::TENANTS_PER_PAGE }>,
     pub(crate) pools: Slab<Pool, { size::POOLS_PER_PAGE }>,
-    /// By id of the pool.
+    /// The status of each pool, under the pool's id.
     pub(crate) pool_statuses: Slab<Content, { size::POOL_STATUSES_PER_PAGE }>,
     pub(crate) allocations: Slab<Allocation, { size::ALLOCATIONS_PER_PAGE }>,
     pub(crate) strings: Slab<Arc<str>, { size::STRINGS_PER_PAGE }>,
@@ -35,13 +35,14 @@ pub(crate) struct Tables {
     pub(crate) replaced: PagedQueue<Replaced, { size::REPLACED_PER_PAGE }>,
 }
 
-/// The new content of some ids; `None` vacates one. Each id appears once.
+/// The records that one swap stores, by id. `None` removes the record with that id. Each id appears once.
 #[derive(Debug, Default)]
 pub(crate) struct RecordSwap {
-    /// A pool that stays keeps its tenant, its strategy and its default prefix length. One that goes has no content
-    /// record.
+    /// The pools to store or remove. A replaced pool must keep its tenant, strategy and default prefix length. A
+    /// removed pool must have no record in `pool_statuses`.
     pub(crate) pools: Vec<(PoolId, Option<Pool>)>,
-    /// A claim's allocation may differ only in its pool. Only those of child pools may appear or vanish.
+    /// The allocations to store or remove. A claim's allocation may change only its pool. Only the allocations of child
+    /// pools may be added or removed.
     pub(crate) allocations: Vec<(AllocationId, Option<Allocation>)>,
 }
 
@@ -79,7 +80,7 @@ impl Tables {
         self.suspects.get(id).expect("the suspect exists")
     }
 
-    /// An interned text.
+    /// The interned text with that id. `None` stands for the empty text.
     pub(crate) fn text(&self, id: InternedStringId) -> &str {
         match id {
             None => "",

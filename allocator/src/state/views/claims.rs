@@ -18,7 +18,7 @@ use crate::types::{
 
 use super::{effective_network_config, interned_name, reclaim_at_ms, vlan_for_view};
 
-/// The names of a claim's tenant and pool.
+/// The names of a claim, its pool and their tenants.
 pub(crate) struct ClaimAndPoolNames<'a> {
     pub(crate) tenant: &'a Name,
     pub(crate) name: &'a Name,
@@ -54,7 +54,8 @@ pub(crate) fn claim_view(store: &Store, allocation: &Allocation, claim: &Claim) 
     view
 }
 
-/// The part of a claim's view that needs no other record.
+/// The part of a claim's view that does not need the pool's record. The network configuration, the VLAN and `taken_in`
+/// are left empty.
 pub(crate) fn claim_view_without_pool(
     store: &Store,
     allocation: &Allocation,
@@ -98,15 +99,15 @@ pub(crate) fn claim_view_without_pool(
         grown_from: allocation.length_before_growth(),
         moved: kept
             .filter(|_| store.is_rule_active(VersionedRule::MarksAreTyped))
-            .map(|it| it.moved),
+            .map(|grace| grace.moved),
         taken_in: None,
         vlan: None,
         abridged: false,
-        origin: lifecycle.and_then(|it| it.origin.as_deref().copied()),
+        origin: lifecycle.and_then(|lifecycle| lifecycle.origin.as_deref().copied()),
     }
 }
 
-/// The view of a claim's ended allocation; `None` for that of a child pool.
+/// The claim's view of an ended allocation; `None` if the allocation belonged to a child pool.
 pub(crate) fn ended_allocation_claim_view(
     store: &Store,
     ended: &EndedAllocation,
@@ -128,9 +129,10 @@ pub(crate) fn ended_allocation_claim_view(
         expires_at_ms: None,
         expiring_since_ms: None,
         released_at_ms: Some(ended.until_ms),
-        // Its grace period has ended, or the block was returned to its holder.
+        // Without a grace period, the block was free as soon as the allocation ended. With a grace period, that period
+        // has since ended or the block was returned to its holder, so no reclaim is due.
         reclaim_at_ms: kept.is_none().then_some(ended.until_ms),
-        moved: kept.and_then(|it| it.moved.then_some(true)),
+        moved: kept.and_then(|grace| grace.moved.then_some(true)),
         ..claim_view_without_pool(
             store,
             &allocation,
@@ -141,7 +143,8 @@ pub(crate) fn ended_allocation_claim_view(
     })
 }
 
-/// The ended allocation with that name and generation, if it is in its grace period or still in the history.
+/// The view of the released claim with that name and generation; `None` if it is neither in its grace period nor in the
+/// history.
 pub(crate) fn ended_claim_view(
     store: &Store,
     tenant: TenantId,

@@ -20,7 +20,7 @@ use super::store::Store;
 use super::store::index::gateways::pool_and_ancestors;
 use super::store::index::vlans::effective_vlan;
 
-/// A name that was interned.
+/// Converts an interned string back into the name that it was made from.
 pub(super) fn interned_name(store: &Store, id: InternedStringId) -> Name {
     Name::new(store.tables().text(id)).expect("the text was a name when it was interned")
 }
@@ -36,7 +36,8 @@ pub(super) fn tenant_view(store: &Store, id: TenantId) -> TenantView {
     }
 }
 
-/// Older nodes could not decode the ID in a result.
+/// The effective VLAN ID of the first pool of `lineage`, which is a pool and its ancestors. `None` if the pool has no
+/// VLAN, and before `PoolsHaveVlans` is active, because older nodes could not decode the ID in a result.
 pub(super) fn vlan_for_view<'p>(
     store: &Store,
     lineage: impl Iterator<Item = &'p Pool>,
@@ -44,13 +45,13 @@ pub(super) fn vlan_for_view<'p>(
     effective_vlan(lineage).filter(|_| store.is_rule_active(VersionedRule::PoolsHaveVlans))
 }
 
-/// Why a pool has one of its own reservations.
+/// Why a pool has reserved this block itself, such as for a gateway or an exclusion.
 pub(super) fn reservation_kind(store: &Store, reservation: &Allocation) -> ReservedAs {
     let why = store
         .pool_index(reservation.pool)
         .policy
         .reserved(reservation.block);
-    why.map_or(ReservedAs::Exclusion, |it| it.kind)
+    why.map_or(ReservedAs::Exclusion, |cause| cause.kind)
 }
 
 fn reclaim_at_ms(store: &Store, kept: Option<&GracePeriod>) -> Option<u64> {
@@ -110,7 +111,7 @@ pub(super) fn effective_network_config(store: &Store, pool: &Pool) -> NetworkCon
     inherited_network_config(pool_and_ancestors(store.tables(), pool))
 }
 
-/// Who requested an allocation.
+/// Who requested the allocation with that generation; `None` if the event that began it is no longer retained.
 pub(super) fn allocation_start_requester(store: &Store, generation: u64) -> Option<Asker> {
     store
         .allocation_start_event(generation)
@@ -124,7 +125,8 @@ pub(super) fn requester_of_event(store: &Store, event: &Event) -> Asker {
     }
 }
 
-/// The network configuration of the first pool of a lineage. The field `vlan` overrides that key of inherited parameters.
+/// The effective network configuration of the first pool of `lineage`, which is a pool and its ancestors. If the
+/// parameters are inherited, the field `vlan` of a nearer pool overrides their key `vlan`.
 pub(super) fn inherited_network_config<'p>(
     lineage: impl Iterator<Item = &'p Pool>,
 ) -> NetworkConfig {

@@ -74,7 +74,8 @@ fn claimable_block_count(store: &Store, id: PoolId, length: u8) -> Count {
     )
 }
 
-/// The one definition of how full a pool is.
+/// How full a pool is: the addresses that claims have used, and those that further claims can get. This is the only
+/// definition of fullness.
 pub(crate) fn pool_fullness(store: &Store, id: PoolId) -> Fullness {
     let (pool, usage) = (store.pool(id), &store.pool_index(id).usage);
     let (bits, children) = (pool.family.bits(), &store.index().child_blocks);
@@ -83,11 +84,13 @@ pub(crate) fn pool_fullness(store: &Store, id: PoolId) -> Fullness {
         .checked_sub(add_counts(planned, usage.placed))
         .unwrap_or_default();
     let is_site = !planned.is_zero();
-    // A host whose block is full gets another, so it is the parent that runs out.
+    // A host gets another block when its block is full, so only the parent can run out. A site (a pool with planned
+    // child pools) has no fullness until claims use it.
     if pool.is_host_block() || (is_site && used.is_zero()) {
         return Fullness::default();
     }
-    // Until a site's claims amount to one default block, that length is only the size of its subnets.
+    // A site's default prefix length counts only once its claims add up to one block of that length. Until then, the
+    // default is only the size of the site's subnets.
     let default = pool.default_prefix_length.filter(|length| {
         !is_site || Count::power_of_two(bits.saturating_sub(*length)) <= Some(used)
     });
@@ -98,7 +101,7 @@ pub(crate) fn pool_fullness(store: &Store, id: PoolId) -> Fullness {
     Fullness { used, free }
 }
 
-/// The part of a pool's view that follows from its own record, which may be a past one.
+/// The part of a pool's view that follows from the pool's own record. The record may come from the history.
 pub(crate) fn pool_view_without_usage(store: &Store, pool: &Pool) -> PoolView {
     PoolView {
         spec: PoolSpec::clone(&pool.spec),
@@ -142,27 +145,35 @@ pub(crate) fn pool_view_without_usage(store: &Store, pool: &Pool) -> PoolView {
 }
 
 pub(crate) fn former_addresses(store: &Store, pool: &Pool) -> Vec<FormerAddresses> {
-    let excluded = pool.spec.exclude.iter().filter_map(|it| match it.kind {
-        ExclusionKind::Former(was) => Some(FormerAddresses {
-            range: it.range(),
-            was,
-            reclaim_at_ms: None,
-        }),
-        ExclusionKind::Untyped | ExclusionKind::Listed | ExclusionKind::CidrEnd => None,
-    });
-    let leased = pool.former_dhcp_ranges.iter().map(|it| FormerAddresses {
-        range: it.range,
-        was: FormerUse::DhcpRange,
-        reclaim_at_ms: it
-            .reclaim_ms
-            .map(|ms| store.clock().earliest_wall_ms_at(ms)),
-    });
+    let excluded = pool
+        .spec
+        .exclude
+        .iter()
+        .filter_map(|exclusion| match exclusion.kind {
+            ExclusionKind::Former(was) => Some(FormerAddresses {
+                range: exclusion.range(),
+                was,
+                reclaim_at_ms: None,
+            }),
+            ExclusionKind::Untyped | ExclusionKind::Listed | ExclusionKind::CidrEnd => None,
+        });
+    let leased = pool
+        .former_dhcp_ranges
+        .iter()
+        .map(|former| FormerAddresses {
+            range: former.range,
+            was: FormerUse::DhcpRange,
+            reclaim_at_ms: former
+                .reclaim_ms
+                .map(|ms| store.clock().earliest_wall_ms_at(ms)),
+        });
     let mut all: Vec<FormerAddresses> = excluded.chain(leased).collect();
-    all.sort_by_key(|it| it.range);
+    all.sort_by_key(|former| former.range);
     all
 }
 
-/// What the pool reserves for its DHCP ranges alone, without the addresses that no host can use.
+/// The addresses that a DHCP server may lease: those that the pool reserves only for its DHCP ranges, without the
+/// addresses that no host can use.
 fn leasable_ranges(store: &Store, id: PoolId) -> Vec<Range> {
     let pool = store.pool(id);
     if pool.spec.dhcp_ranges.is_empty() {
@@ -173,18 +184,20 @@ fn leasable_ranges(store: &Store, id: PoolId) -> Vec<Range> {
         .excluded_blocks
         .values()
         .map(|id| store.allocation(*id));
-    let leased = reservations.filter(|it| reservation_kind(store, it) == ReservedAs::DhcpRange);
-    Range::coalesce(leased.flat_map(|it| {
+    let leased = reservations
+        .filter(|reservation| reservation_kind(store, reservation) == ReservedAs::DhcpRange);
+    Range::coalesce(leased.flat_map(|reservation| {
         let around = pool
-            .block_containing(it.block)
+            .block_containing(reservation.block)
             .expect("an allocation lies in its pool");
         let unusable = unusable_addresses(around.subnet).map(|(address, _)| address);
-        // A pool of wider blocks does not reserve its gateway.
-        Range::from(it.block).without(unusable.chain(around.gateway).map(Range::single))
+        // Remove the gateway too, because a pool of blocks wider than one address does not reserve it.
+        Range::from(reservation.block).without(unusable.chain(around.gateway).map(Range::single))
     }))
 }
 
-/// The view of a CIDR with what it passes on. Older nodes could not decode that.
+/// The view of a pool's CIDR, with the settings that its child pools inherit. Before state version 5 those settings are
+/// left out, because older nodes could not decode them.
 fn cidr_view_with_inherited(store: &Store, block: &PoolBlock) -> PoolCidrView {
     let mut view = cidr_view(block);
     if store.is_rule_active(VersionedRule::GatewaysAreReserved) {
@@ -230,7 +243,7 @@ pub(crate) fn utilization_e4(capacity: &Capacity) -> u32 {
         .ratio_in_basis_points(subtract_counts(capacity.total, capacity.reserved))
 }
 
-/// 1 − largest free block / free in ten-thousandths, rounded down: what is not in the largest block.
+/// The share of the free addresses that lie outside the largest free block, in ten-thousandths, rounded down.
 fn fragmentation_e4(bits: u8, free: Count, largest: Option<u8>) -> u32 {
     let largest = largest.and_then(|length| Count::power_of_two(bits.saturating_sub(length)));
     largest.map_or(0, |largest| {
@@ -238,7 +251,7 @@ fn fragmentation_e4(bits: u8, free: Count, largest: Option<u8>) -> u32 {
     })
 }
 
-/// How many blocks of a length the pool's blocks have in all.
+/// How many blocks of this prefix length fit in the pool's CIDRs, whether they are free or not.
 fn total_block_count(blocks: &[PoolBlock], length: u8) -> Count {
     let each = blocks
         .iter()

@@ -37,21 +37,21 @@ use pool_limit::pool_limit_of;
 
 /// The name of the first admin token.
 const BOOTSTRAP_TOKEN_NAME: &str = "bootstrap";
-/// How many recovery tokens are remembered as used.
+/// Maximum number of used recovery tokens that the state remembers. The oldest is forgotten first.
 const USED_RECOVERY_TOKENS_MAX: usize = 64;
 
 /// A credential that a client has presented.
 #[derive(Debug, Clone)]
 pub struct Held {
-    /// Its id.
+    /// The credential's serial number, which is never reused.
     pub id: u64,
-    /// Its specification.
+    /// The credential's specification, with only the grants that still apply.
     pub spec: Arc<CredentialSpec>,
-    /// When it was last used, as far as that is recorded.
+    /// The wall time of the credential's last recorded use; `None` if no use is recorded.
     pub used_at_ms: Option<u64>,
 }
 
-/// Implements [`State::credential_of`](crate::State::credential_of).
+/// Returns the bearer's credential, if there is one. Implements [`State::credential_of`](crate::State::credential_of).
 pub(super) fn credential_of(store: &Store, bearer: &Bearer) -> Option<Held> {
     let id = store.index().credentials.bearers.get(bearer)?;
     let credential = store.tables().credentials.get(*id)?;
@@ -62,6 +62,7 @@ pub(super) fn credential_of(store: &Store, bearer: &Bearer) -> Option<Held> {
     })
 }
 
+/// Returns the first revision that a credential may see.
 /// Implements [`State::credential_sees_from`](crate::State::credential_sees_from).
 pub(super) fn credential_sees_from(store: &Store, id: u64, tenant: Option<&Name>) -> Option<u64> {
     let credential = credential_by_id(store, *store.index().credentials.serials.get(&id)?);
@@ -76,7 +77,7 @@ pub(super) fn credential_sees_from(store: &Store, id: u64, tenant: Option<&Name>
     effective_grants(store, credential).filter_map(from).min()
 }
 
-/// Implements [`State::credentials`](crate::State::credentials).
+/// Lists the credentials of one kind, by name. Implements [`State::credentials`](crate::State::credentials).
 pub(super) fn credentials_list(
     store: &Store,
     kind: CredentialKind,
@@ -109,7 +110,7 @@ fn credential_by_id(store: &Store, id: CredentialId) -> &Credential {
     credential.expect("the credential exists")
 }
 
-/// The grants of a credential whose tenants still exist.
+/// A credential's grants, except those for a tenant that has been deleted, even if a new tenant has its name.
 pub(super) fn effective_grants<'s>(
     store: &'s Store,
     credential: &'s Credential,
@@ -202,7 +203,7 @@ pub(super) fn credential_create(
             u64::try_from(txn.store().index().credentials.serials.len()).unwrap_or(u64::MAX);
         count_limit_check("tokens and bindings", count.saturating_add(1), PASSES_MAX)?;
     }
-    // Each new credential removes up to two that expired long ago.
+    // Each new credential removes up to two credentials that expired more than `ENDED_KEPT_MS` ago.
     for _ in 0..2 {
         let first = txn.store().index().credentials.by_expiry.first().copied();
         if let Some((end, id)) = first
@@ -281,7 +282,8 @@ fn record_credential_event(txn: &mut Txn<'_>, kind: EventKind, name: &Name) {
     txn.event_push(NewEvent::for_tenant_or_pool(kind, None, name));
 }
 
-/// Enables access control and creates the first admin token. This happens only once.
+/// Enables access control and creates the first admin token. Does nothing if access control is already on, unless a
+/// restore has revoked all tokens and the cluster awaits its first token.
 pub(super) fn access_control_enable(txn: &mut Txn<'_>, hash: TokenHash) -> Outcome {
     if txn.store().meta().access_since.is_none() || awaits_first_token(txn.store()) {
         let revision = txn.ensure_command_revision();
@@ -323,7 +325,8 @@ fn consume_recovery_token(txn: &mut Txn<'_>, hash: TokenHash) -> bool {
     true
 }
 
-/// Creates an admin token, adding a number to the name if it is taken. An existing token with that hash stays.
+/// Creates an admin token, and adds a number to the name if the name is taken. Does nothing if a token with that hash
+/// exists.
 fn admin_token_create(txn: &mut Txn<'_>, name: &str, hash: TokenHash) {
     let bearer = Bearer::Token(hash);
     let store = txn.store();
@@ -352,7 +355,7 @@ fn admin_token_create(txn: &mut Txn<'_>, name: &str, hash: TokenHash) {
     credential_create_commit(txn, &spec);
 }
 
-/// Records when credentials were used, skipping those that have been deleted.
+/// Records when credentials were used, and skips deleted credentials. Each use is a serial number and a wall time.
 pub(super) fn record_credential_uses(txn: &mut Txn<'_>, uses: &[(u64, u64)]) -> Outcome {
     for (serial, at_ms) in uses {
         let store = txn.store();
@@ -360,7 +363,8 @@ pub(super) fn record_credential_uses(txn: &mut Txn<'_>, uses: &[(u64, u64)]) -> 
             continue;
         };
         let credential = credential_by_id(store, id);
-        // A use may be recorded after the clock that dated it was corrected.
+        // A use may have been dated by a clock that was corrected since, so after a correction no use may be in the
+        // future.
         let is_corrected = !store.meta().corrections.is_empty();
         let latest_ms = is_corrected.then(|| store.clock().wall_ms());
         let at_ms = latest_ms.unwrap_or(u64::MAX).min(*at_ms);
@@ -376,8 +380,8 @@ pub(super) fn record_credential_uses(txn: &mut Txn<'_>, uses: &[(u64, u64)]) -> 
     Outcome::Done
 }
 
-/// Checks that the command's credential is still valid and authorizes the command. Returns the pools to which the command is
-/// confined, if the caller's role is limited.
+/// Checks that the command's credential is still valid and authorizes the command. Returns the pools to which the
+/// caller's role confines the command, or `None` if there is no such limit.
 pub(super) fn authorize_command(
     store: &Store,
     command: &Command,
@@ -499,7 +503,7 @@ fn node_may_claim(store: &Store, grant: &NodeGrant, node: &Name, spec: &ClaimSpe
     let is_from_there = match &spec.from {
         ClaimFrom::Pool(pool) => node_may_use_pool(store, grant, node, pool),
         ClaimFrom::Selector(_) => grant.pools.is_empty(),
-        // A scope could carve any number of pools that belong to no host.
+        // A host may not claim by class, because its scopes could carve any number of pools that belong to no host.
         ClaimFrom::Class(_) => false,
     };
     let of_another = |block: &NodeBlock| block.node != *node;
@@ -511,21 +515,23 @@ fn node_may_claim(store: &Store, grant: &NodeGrant, node: &Name, spec: &ClaimSpe
     {
         return false;
     }
-    // A retry under another holder's claim name would reveal that claim.
+    // The name must be unused or the host's own: if the host repeated another holder's claim name, the answer would
+    // reveal that claim.
     is_own && is_from_there && node_holds(store, &grant.tenant, node, &spec.name)
 }
 
 fn node_may_use_pool(store: &Store, grant: &NodeGrant, node: &Name, pool: &PoolRef) -> bool {
     let is_near = pool.tenant.as_ref().is_none_or(|of| *of == grant.tenant);
     if !is_near && store.is_rule_active(VersionedRule::NodeRoleFieldAllowlist) {
-        // A list names pools of the grant's tenant. Whether the pool is shared is checked as for any caller.
+        // A grant can list only pools of its own tenant, so only a grant without a list covers another tenant's pool.
+        // Whether that pool is shared is checked later, as for any caller.
         return grant.pools.is_empty();
     }
     let is_named = node_lists(store, grant, &pool.name);
     is_near && (is_named || node_owns_pool(store, &grant.tenant, node, &pool.name))
 }
 
-/// Implements [`State::node_lists`](crate::State::node_lists).
+/// Whether a grant of the role `node` covers the pool. Implements [`State::node_lists`](crate::State::node_lists).
 pub(super) fn node_lists(store: &Store, grant: &NodeGrant, pool: &Name) -> bool {
     let is_renamed = |id| {
         let mut names = grant.pools.iter();
@@ -544,7 +550,7 @@ fn node_owns_pool(store: &Store, tenant: &Name, node: &Name, pool: &Name) -> boo
     pools_by_name_or_alias(store, tenant, pool).is_ok_and(|pools| pools.into_iter().all(is_own))
 }
 
-/// Whether the caller may read the whole tenant, or is that host.
+/// Whether the caller may see a host's recovery report: the caller may read the whole tenant, or is that host.
 pub(super) fn may_see_host(
     store: &Store,
     caller: &PresentedCredential,
@@ -561,6 +567,7 @@ pub(super) fn may_see_host(
     })
 }
 
+/// Whether the claim belongs to the host, or does not exist.
 /// Implements [`State::node_holds`](crate::State::node_holds).
 pub(super) fn node_holds(store: &Store, tenant: &Name, node: &Name, claim: &Name) -> bool {
     let id = tenant_find_or_reject(store, tenant).ok();

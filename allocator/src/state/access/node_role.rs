@@ -4,8 +4,8 @@
 
 use crate::types::{ClaimChange, ClaimSpec, Placement, PoolSource, PoolSpec};
 
-/// A host may shape its own pool. It may not share it, drain it, or put a child pool ahead of the
-/// others for selectors.
+/// Whether a host may set these fields of a new pool. A host may configure its own pool, but may not share it, drain
+/// it, or give a child pool a priority for selectors.
 pub(super) fn node_may_set_pool_fields(spec: &PoolSpec) -> bool {
     let default = PoolSpec::new(spec.tenant.clone(), spec.name.clone(), spec.source.clone());
     let allowed = PoolSpec {
@@ -37,9 +37,10 @@ pub(super) fn node_may_set_pool_fields(spec: &PoolSpec) -> bool {
     allowed == *spec
 }
 
-/// A host may not make reservations or imports, or take reserved addresses, since all these are exempt from a pool's policy.
+/// Whether a host may set these fields of a new claim. A host may not make reservations or imports, or take reserved
+/// addresses, because all of these are exempt from a pool's policy.
 pub(super) fn node_may_set_claim_fields(spec: &ClaimSpec) -> bool {
-    // Without `..`, so that a new field does not compile until it is listed.
+    // The pattern has no `..`, so a new field does not compile until it is listed here.
     let ClaimSpec {
         reservation,
         exported,

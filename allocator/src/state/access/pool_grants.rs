@@ -1,4 +1,4 @@
-//! The pools of a role that is limited to pools, through their lifetime.
+//! Tracks the pools of a role that is limited to pools, as those pools are renamed, moved, split or deleted.
 //!
 //! A credential refers to a pool's record, not to its name. So the role follows a rename or a move, and ends when the pool is
 //! deleted or merged into another one, even if a new pool gets the name. Only a split rewrites the credential.
@@ -13,17 +13,20 @@ use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::types::{CredentialSpec, Grant, PoolGrant, Rejection, Role};
 
-/// The existing pools of a credential's grant at that index.
+/// The pools of the credential's grant at index `grant`, except those that no longer exist.
 pub(crate) fn granted_pools(
     store: &Store,
     credential: &Credential,
     grant: usize,
 ) -> impl Iterator<Item = PoolId> {
     let listed = credential.pools.get(grant).into_iter().flatten();
-    listed.filter(|it| exists(store, **it)).map(|it| it.id)
+    listed
+        .filter(|granted| exists(store, **granted))
+        .map(|granted| granted.id)
 }
 
-/// A grant with the current names of its pools. Without pools, it only reads.
+/// Rebuilds a grant with the current names of `pools`. If no pool is left, the result is the role `viewer` in the
+/// grant's tenant.
 pub(super) fn current_pool_grant(
     store: &Store,
     grant: &PoolGrant,
@@ -44,7 +47,7 @@ pub(super) fn current_pool_grant(
     }))
 }
 
-/// The request with the current names of its pools, so that it can be repeated after a rename or a split.
+/// Returns the request with the current names of its pools, so that a retry still matches after a rename or a split.
 pub(super) fn with_current_pool_names(
     store: &Store,
     spec: &CredentialSpec,
@@ -58,29 +61,42 @@ pub(super) fn with_current_pool_names(
     Ok(spec)
 }
 
-/// The value of [`Credential::pools`] for a request whose pools exist.
+/// Computes [`Credential::pools`] for a request. The caller has checked that the request's pools exist.
 pub(super) fn resolve_granted_pools(store: &Store, spec: &CredentialSpec) -> Vec<Vec<GrantedPool>> {
     if !spec.has_pool_grant() {
         return Vec::new();
     }
     let resolve = |grant: &Grant| {
-        let ids = grant.limited().and_then(|it| named_pools(store, it).ok());
+        let ids = grant
+            .limited()
+            .and_then(|limited| named_pools(store, limited).ok());
         let ids = ids.into_iter().flatten();
         ids.map(|id| granted_pool(store, id)).collect()
     };
     spec.grants.iter().map(resolve).collect()
 }
 
-/// Gives the parts of a pool that was just split to the roles that listed it.
+/// After a split, adds the new pools `parts` to every grant that listed the pool `whole`.
 pub(crate) fn grant_split_parts(txn: &mut Txn<'_>, whole: GrantedPool, parts: &[PoolId]) {
     let store = txn.store();
     let parts: Vec<GrantedPool> = parts.iter().map(|id| granted_pool(store, *id)).collect();
     let affected = store.tables().credentials.iter();
-    let affected = affected.filter(|(_, it)| it.pools.iter().any(|it| it.contains(&whole)));
-    let affected: Vec<_> = affected.map(|(id, it)| (id, it.clone())).collect();
+    let affected = affected.filter(|(_, credential)| {
+        credential
+            .pools
+            .iter()
+            .any(|listed| listed.contains(&whole))
+    });
+    let affected: Vec<_> = affected
+        .map(|(id, credential)| (id, credential.clone()))
+        .collect();
     for (id, mut credential) in affected {
-        for pools in credential.pools.iter_mut().filter(|it| it.contains(&whole)) {
-            pools.retain(|it| exists(txn.store(), *it));
+        for pools in credential
+            .pools
+            .iter_mut()
+            .filter(|listed| listed.contains(&whole))
+        {
+            pools.retain(|granted| exists(txn.store(), *granted));
             pools.extend(&parts);
         }
         txn.credential_replace(id, credential);
@@ -97,10 +113,11 @@ pub(crate) fn granted_pool(store: &Store, id: PoolId) -> GrantedPool {
 
 fn exists(store: &Store, granted: GrantedPool) -> bool {
     let pool = store.tables().pools.get(granted.id);
-    pool.is_some_and(|it| it.created_revision == granted.created_revision)
+    pool.is_some_and(|pool| pool.created_revision == granted.created_revision)
 }
 
-/// The pools that a request names. An alias must stand for whole pools, or the role would get further addresses.
+/// The pools that a requested grant names. An alias that covers only part of a pool is rejected, because the role would
+/// otherwise get the rest of that pool too.
 fn named_pools(store: &Store, grant: &PoolGrant) -> Result<BTreeSet<PoolId>, Rejection> {
     let mut pools = BTreeSet::new();
     for name in &grant.pools {

@@ -1,10 +1,11 @@
 //! Confines the commands of a role that is limited to pools.
 //!
-//! 1. Whatever such a command changes lies in a listed pool or its descendants, both before and after. The command runs, its undo
-//!    journal is checked, and it is rolled back if it wrote elsewhere. So the rule covers every side effect, such as a gateway that
-//!    another pool would have to reserve.
+//! 1. Everything that such a command changes lies in a listed pool or its descendants, both before and after the
+//!    command. The command runs, its undo journal is checked, and it is rolled back if it wrote elsewhere. The rule
+//!    therefore covers every side effect, such as a gateway that another pool must reserve.
 //! 2. A listed pool keeps its place and its CIDRs, and no pool's sharing changes.
-//! 3. What a command names is checked first, so that a retry or an edit without effect is refused like a change.
+//! 3. The objects that a command names are checked before it runs, so that a retry or an edit without effect is refused
+//!    like a change.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -25,7 +26,7 @@ use crate::types::{
 
 use super::pool_grants::granted_pools;
 
-/// The pools in which these credentials have a permission; `None` if there are none.
+/// The pools of `tenant` in which these credentials have the permission; `None` if there is no such pool.
 pub(super) fn pool_limit_of<'s>(
     store: &'s Store,
     credentials: impl Iterator<Item = &'s Credential>,
@@ -88,7 +89,8 @@ pub(crate) fn with_writes_checked(
     })
 }
 
-/// Invariants 1 and 2.
+/// Checks that the writes lie in the listed pools or their descendants, and that they change neither a listed pool's
+/// extent nor any pool's sharing (rules 1 and 2 of this module).
 fn check_writes(store: &Store, limit: &PoolLimit, writes: &[UndoEntry]) -> Result<(), Rejection> {
     let Some(WrittenPools { replaced, touched }) = written_pools(store, writes) else {
         return Err(limit.refuse(PoolLimitCause::TenantWide));
@@ -96,7 +98,7 @@ fn check_writes(store: &Store, limit: &PoolLimit, writes: &[UndoEntry]) -> Resul
     let after = |id| store.tables().pools.get(id);
     let before = |id| replaced.get(&id).copied().unwrap_or_else(|| after(id));
     let removed = replaced.iter().filter(|(id, _)| after(**id).is_none());
-    let removed: Vec<&Pool> = removed.filter_map(|(_, it)| *it).collect();
+    let removed: Vec<&Pool> = removed.filter_map(|(_, was)| *was).collect();
     for (id, was) in &replaced {
         if let Some(name) = limit.listed.get(id)
             && !was.zip(after(*id)).is_some_and(has_same_extent)
@@ -107,10 +109,13 @@ fn check_writes(store: &Store, limit: &PoolLimit, writes: &[UndoEntry]) -> Resul
         let shared = &pool.spec.shared_with;
         let is_shared_as_before = match was {
             Some(was) => was.spec.shared_with == *shared,
-            // The parts of a split pool are shared as it was.
+            // A new pool must be private, or shared like a pool that the command removed, as the parts of a split pool
+            // are.
             None => {
                 *shared == Sharing::Private
-                    || removed.iter().any(|it| it.spec.shared_with == *shared)
+                    || removed
+                        .iter()
+                        .any(|whole| whole.spec.shared_with == *shared)
             }
         };
         if !is_shared_as_before {
@@ -128,11 +133,17 @@ fn check_writes(store: &Store, limit: &PoolLimit, writes: &[UndoEntry]) -> Resul
     Ok(())
 }
 
-/// The pools that these writes concern; `None` if one of them concerns no pool.
+/// The pools that these writes concern; `None` if a write is tenant-wide, such as that of a tenant or a class.
 fn written_pools<'s>(store: &'s Store, writes: &'s [UndoEntry]) -> Option<WrittenPools<'s>> {
     let (mut replaced, mut touched) = (BTreeMap::new(), BTreeSet::new());
-    let current = |id| store.tables().allocations.get(id).map(|it| it.pool);
-    // The earliest write of a pool has the record from before the command.
+    let current = |id| {
+        store
+            .tables()
+            .allocations
+            .get(id)
+            .map(|allocation| allocation.pool)
+    };
+    // The loop runs backwards, so that each pool ends up with the record from before its earliest write.
     for write in writes.iter().rev() {
         match write {
             UndoEntry::PoolInserted(id) => replaced.extend([(*id, None)]),
@@ -147,10 +158,15 @@ fn written_pools<'s>(store: &'s Store, writes: &'s [UndoEntry]) -> Option<Writte
             UndoEntry::RecordsSwapped(swap) => {
                 replaced.extend(swap.pools.iter().map(|(id, was)| (*id, was.as_ref())));
                 for (id, was) in &swap.allocations {
-                    touched.extend(was.iter().map(|it| it.pool).chain(current(*id)));
+                    touched.extend(
+                        was.iter()
+                            .map(|allocation| allocation.pool)
+                            .chain(current(*id)),
+                    );
                 }
             }
-            // These follow from the other writes: the history, a released claim's suspect, and the roles of a split pool.
+            // These writes only accompany other writes: they update the history, the suspect record of a released
+            // claim, and the roles that list a split pool.
             UndoEntry::TextRemoved(..)
             | UndoEntry::EventPushed
             | UndoEntry::EndedPushed
@@ -170,7 +186,8 @@ fn written_pools<'s>(store: &'s Store, writes: &'s [UndoEntry]) -> Option<Writte
     Some(WrittenPools { replaced, touched })
 }
 
-/// Invariant 3. An object that does not exist passes, so that the command reports it.
+/// Checks that the objects which a command names are within the limit (rule 3 of this module). An object that does not
+/// exist passes, so that the command itself reports it as missing.
 #[deny(clippy::wildcard_enum_match_arm)]
 pub(crate) fn check_command_targets(
     store: &Store,
@@ -179,7 +196,7 @@ pub(crate) fn check_command_targets(
 ) -> Result<(), Rejection> {
     let claim = |name| check_named_claim(store, limit, name);
     let pool = |name: &Name| check_named_pool(store, limit, &own_pool(name));
-    let descendant = |name| match limit.listed.values().find(|it| *it == name) {
+    let descendant = |name| match limit.listed.values().find(|listed| *listed == name) {
         Some(name) => Err(limit.refuse(PoolLimitCause::ListedPool(name.clone()))),
         None => pool(name),
     };
@@ -207,7 +224,7 @@ pub(crate) fn check_command_targets(
         Command::ClaimRename(rename) => claim(&rename.name),
         Command::ClaimMove(request) => claim(&request.name).and_then(|()| {
             let mut target = request.pool.iter();
-            target.try_for_each(|it| check_named_pool(store, limit, it))
+            target.try_for_each(|reference| check_named_pool(store, limit, reference))
         }),
         Command::PoolCreate(spec) | Command::PoolRecover(spec) => {
             check_pool_source(store, limit, spec)
@@ -231,7 +248,7 @@ pub(crate) fn check_command_targets(
                 descendant(&change.pool)
             }
         },
-        // A batch's operations are checked as they run, and a reclaim always writes.
+        // A batch's operations are checked as they run. A reclaim always writes, so `check_writes` covers it.
         Command::Batch { .. } | Command::AllocationReclaim(_) => Ok(()),
         Command::OwnerRelease(_)
         | Command::OwnersReconcile(_)
@@ -260,7 +277,8 @@ pub(crate) fn check_command_targets(
     }
 }
 
-/// A repeated claim is judged by the pool that it is in. Another request under its name gets the usual conflict.
+/// Checks that a new claim's pool is within the limit. For a retry, it checks the pool that the existing claim is in. A
+/// different request under the same name is checked like a new claim, and then gets the usual conflict.
 fn check_claim_source(store: &Store, limit: &PoolLimit, spec: &ClaimSpec) -> Result<(), Rejection> {
     let may_repeat = |id: &AllocationId| {
         spec.recovery
@@ -274,12 +292,13 @@ fn check_claim_source(store: &Store, limit: &PoolLimit, spec: &ClaimSpec) -> Res
         (ClaimFrom::Class(_), _) => Err(limit.refuse(PoolLimitCause::TenantWide)),
         (_, Some(id)) => check_any_inside(store, limit, &[store.allocation(id).pool]),
         (ClaimFrom::Pool(pool), None) => check_named_pool(store, limit, pool),
-        // A selector skips the other pools.
+        // A selector skips the pools outside the limit.
         (ClaimFrom::Selector(_), None) => Ok(()),
     }
 }
 
-/// A repeated request is judged by the pool that it has created.
+/// Checks that a new pool's parent is within the limit. If the name already exists, as in a retry, it checks the
+/// existing pool instead.
 fn check_pool_source(store: &Store, limit: &PoolLimit, spec: &PoolSpec) -> Result<(), Rejection> {
     let existing = pools_by_name_or_alias(store, &spec.tenant, &spec.name);
     match (existing, &spec.source) {
@@ -323,13 +342,14 @@ fn find_claim(store: &Store, limit: &PoolLimit, name: &Name) -> Option<Allocatio
 
 /// The pools that a command has written.
 struct WrittenPools<'s> {
-    /// The records from before the command; `None` for a new pool.
+    /// Each written pool's record from before the command; `None` for a new pool.
     replaced: BTreeMap<PoolId, Option<&'s Pool>>,
-    /// Those pools, and the ones whose allocations changed.
+    /// The pools in `replaced`, and the pools whose allocations or status changed.
     touched: BTreeSet<PoolId>,
 }
 
-/// Invariant 2. `keepEmptySeconds` would delete the pool.
+/// Whether a pool is still the same pool, with the same place and CIDRs (rule 2 of this module). `keepEmptySeconds`
+/// must not change either, because setting it would delete the pool once it is empty.
 fn has_same_extent((was, is): (&Pool, &Pool)) -> bool {
     (was.parent_id(), &was.space, was.cidrs()) == (is.parent_id(), &is.space, is.cidrs())
         && was.created_revision == is.created_revision

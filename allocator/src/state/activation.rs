@@ -24,7 +24,7 @@ pub(super) fn convert_records(txn: &mut Txn<'_>, from: u32) {
     if is_new(VersionedRule::MarksAreTyped) {
         let store = txn.store();
         let mut pools: Vec<PoolId> = store.tables().pools.iter().map(|(id, _)| id).collect();
-        // A pool inherits names from its converted ancestors.
+        // Convert parents first, because a pool inherits names from its converted ancestors.
         pools.sort_by_key(|id| store.pool(*id).depth);
         for id in pools {
             convert_pool_marks(txn, id);
@@ -49,7 +49,7 @@ pub(super) fn convert_records(txn: &mut Txn<'_>, from: u32) {
             .tables()
             .pools
             .iter()
-            .filter(|(_, it)| it.spec.network_config.dns.is_some());
+            .filter(|(_, pool)| pool.spec.network_config.dns.is_some());
         refresh_exhaustion_below(txn, with_dns.map(|(id, _)| id).collect());
     }
     if is_new(VersionedRule::ReplacedValuesAreKept) {
@@ -79,7 +79,7 @@ fn convert_claim_marks(txn: &mut Txn<'_>, id: AllocationId) {
     };
     let marks = ClaimMarks {
         manager: claim.declared_manager(),
-        // Nothing says which of the pool's claims came later.
+        // No record says which claims came after the pool took in addresses, so all of its claims count as taken in.
         taken_in: !store.pool(before.pool).spec.taken_from.is_empty(),
         ..claim.asked.marks
     };

@@ -1,4 +1,5 @@
-//! Runs a command: authorizes it, applies the memory alarm and the pool limit, and dispatches it to the module that decides it.
+//! Begins and ends log entries, and runs their commands: authorizes each command, applies the memory alarm and the pool
+//! limit, and dispatches the command to the module that decides it.
 
 use alloc::vec::Vec;
 
@@ -55,14 +56,14 @@ use super::wall_time::{advance_clocks, force_wall_time_correction};
 /// Maximum number of events dropped at the end of an entry.
 pub(super) const EVENTS_DROPPED_PER_ENTRY_MAX: u64 = 256;
 
-/// Implements [`State::entry_begin`](crate::State::entry_begin).
+/// Advances the clocks by the entry's stamp. Implements [`State::entry_begin`](crate::State::entry_begin).
 pub(super) fn entry_begin(store: &mut Store, at: Position, stamp: &Stamp) {
     let mut txn = Txn::begin(store, RequestActor::NOBODY, None);
     advance_clocks(&mut txn, at, stamp);
     txn.finish();
 }
 
-/// Implements [`State::command_apply`](crate::State::command_apply).
+/// Runs a command, and then trims the history. Implements [`State::command_apply`](crate::State::command_apply).
 pub(super) fn command_apply(store: &mut Store, envelope: &Envelope) -> Answer {
     let before = store.tables().events.next_sequence_number();
     let bytes_before = store.memory_use().total_bytes();
@@ -70,7 +71,7 @@ pub(super) fn command_apply(store: &mut Store, envelope: &Envelope) -> Answer {
     let mut txn = Txn::begin(store, RequestActor::of(envelope), alarm);
     let answer = command_execute(&mut txn, envelope);
     txn.finish();
-    // A command drops as many old events as it adds, plus as many again from any backlog.
+    // A command drops up to twice as many expired events as it adds, so that a backlog shrinks.
     let added = store
         .tables()
         .events
@@ -81,17 +82,18 @@ pub(super) fn command_apply(store: &mut Store, envelope: &Envelope) -> Answer {
     answer
 }
 
-/// Implements [`State::entry_end`](crate::State::entry_end).
+/// Drops some events that exceed the retention limits. Implements [`State::entry_end`](crate::State::entry_end).
 pub(super) fn entry_end(store: &mut Store) {
     store.drop_expired_events(EVENTS_DROPPED_PER_ENTRY_MAX);
 }
 
-/// Implements [`State::dry_run`](crate::State::dry_run).
+/// Runs a command, and rolls it back. Implements [`State::dry_run`](crate::State::dry_run).
 pub(super) fn dry_run(store: &mut Store, envelope: &Envelope) -> Answer {
     let alarm = active_memory_alarm(store);
     execute_and_roll_back(store, envelope, alarm)
 }
 
+/// Returns the rejection that a memory alarm with these figures would give the command.
 /// Implements [`State::memory_refusal`](crate::State::memory_refusal).
 pub(super) fn memory_refusal(
     store: &mut Store,
@@ -146,9 +148,9 @@ fn dispatch_within_pool_limit(txn: &mut Txn<'_>, command: &Command) -> Result<Ou
     };
     check_command_targets(txn.store(), limit, command)?;
     match command {
-        // Each operation is checked by itself.
+        // `operation_within_pool_limit` checks each operation of a batch.
         Command::Batch { .. } => dispatch_command(txn, command),
-        // A preview writes nothing, so only the change itself shows whether it is allowed.
+        // A preview writes nothing that could be checked, so first try the real change and roll it back.
         Command::PlanChange(change) if change.preview => {
             let change = PlanChange {
                 preview: false,

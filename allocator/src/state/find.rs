@@ -1,4 +1,4 @@
-//! Looks up tenants, pools and claims by name, and allocations by block. A missing object yields a not-found rejection.
+//! Looks up tenants, pools and claims by name, and allocations by block or owner.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -33,7 +33,7 @@ pub(super) fn pool_find(store: &Store, tenant: TenantId, name: &Name) -> Option<
     )
 }
 
-/// The pool of that name. An alias is rejected.
+/// The pool of that name, or a not-found rejection. An alias is rejected with [`Rejection::PoolIsAlias`].
 pub(super) fn pool_find_or_reject(
     store: &Store,
     tenant: &Name,
@@ -49,7 +49,7 @@ pub(super) fn pool_find_or_reject(
     })
 }
 
-/// The pool of that name, or the pools that have it as an alias, by address. There is at least one.
+/// The pool of that name, or the pools that have the name as an alias, in order of address. The list is never empty.
 pub(super) fn pools_by_name_or_alias(
     store: &Store,
     tenant: &Name,
@@ -66,7 +66,8 @@ pub(super) fn pools_by_name_or_alias(
     )
 }
 
-/// The pool that a name stands for as a whole: by its own name, or by an alias of all its addresses and no others.
+/// The pool of that name, or the only pool with that alias if the alias covers all of the pool. Any other alias is
+/// rejected.
 pub(super) fn pool_by_name_or_full_alias(
     store: &Store,
     tenant: &Name,
@@ -78,7 +79,8 @@ pub(super) fn pool_by_name_or_full_alias(
     }
 }
 
-/// The rejection of a request that an alias does not serve; `None` if the name is no alias.
+/// The rejection for a request that cannot use an alias; `None` if the name is not an alias. `is_new_name` says whether
+/// the request wants to give the name to a pool.
 pub(super) fn alias_rejection(
     store: &Store,
     tenant: TenantId,
@@ -94,7 +96,8 @@ pub(super) fn alias_rejection(
     })
 }
 
-/// Like `resolve_pool_reference`, but an alias yields those of its pools that the caller may use through it, by address.
+/// Like `resolve_pool_reference`, but also resolves an alias, to its pools in order of address. Another tenant gets
+/// only the pools whose alias is shared with it.
 pub(super) fn resolve_pool_or_alias(
     store: &Store,
     caller: (TenantId, &Name),
@@ -123,8 +126,8 @@ pub(super) fn resolve_pool_or_alias(
     Ok(pools)
 }
 
-/// Like `resolve_pool_or_alias`, for a request that may name an exact block. Another tenant sees the current name of the pool that has
-/// its block, so it may use that name even if only an alias is shared with it.
+/// Like `resolve_pool_or_alias`, for a request that may name an exact block. Another tenant may also use a pool's
+/// current name if only an alias that covers the block is shared with it, because its claims show that name.
 pub(super) fn resolve_pools_for_block(
     store: &Store,
     caller: (TenantId, &Name),
@@ -134,12 +137,12 @@ pub(super) fn resolve_pools_for_block(
     resolve_pool_or_alias(store, caller, reference).or_else(|hidden| {
         let block = block.filter(|_| store.is_rule_active(VersionedRule::AliasResolvedByBlock));
         let allows = |alias: &Alias| {
-            alias.shared_with.allows(caller.1) && block.is_some_and(|it| alias.covers(it))
+            alias.shared_with.allows(caller.1) && block.is_some_and(|block| alias.covers(block))
         };
         let id = reference
             .tenant
             .as_ref()
-            .and_then(|it| pool_find_or_reject(store, it, &reference.name).ok());
+            .and_then(|tenant| pool_find_or_reject(store, tenant, &reference.name).ok());
         let id = id.filter(|id| store.pool(*id).spec.aliases.iter().any(allows));
         id.map(|id| Vec::from([id])).ok_or(hidden)
     })
@@ -206,7 +209,7 @@ pub(super) fn claim_find(store: &Store, tenant: TenantId, name: &Name) -> Option
     )
 }
 
-/// The allocations of those owners' claims, in no particular order.
+/// The allocations of the claims whose owner matches `owners`, in no particular order.
 pub(super) fn allocations_of_owners<'s>(
     store: &'s Store,
     tenant: TenantId,
@@ -218,8 +221,8 @@ pub(super) fn allocations_of_owners<'s>(
         .ids_matching_owners(store.tables(), tenant, owners)
 }
 
-/// The chain of pools and allocations that contain a block, outermost first. If the tenant has several chains, the
-/// deepest one wins, and on a tie the one from its own root.
+/// The chain of pools and allocations that contain a block, outermost first. If the tenant has several chains, returns
+/// the chain with the smallest innermost allocation, and on a tie the chain from the tenant's own root pool.
 pub(super) fn containment_chain(
     store: &Store,
     tenant: TenantId,
@@ -232,12 +235,12 @@ pub(super) fn containment_chain(
             store.allocation(*id).block.length().saturating_add(1)
         })
     };
-    let further = |one: (Vec<PoolId>, Vec<AllocationId>),
+    let further = |best: (Vec<PoolId>, Vec<AllocationId>),
                    other: (Vec<PoolId>, Vec<AllocationId>)| {
-        if depth(&other) > depth(&one) {
+        if depth(&other) > depth(&best) {
             other
         } else {
-            one
+            best
         }
     };
     containment_chains(store, tenant, space, block)
@@ -245,8 +248,8 @@ pub(super) fn containment_chain(
         .unwrap_or_default()
 }
 
-/// All chains down to a block: from the tenant's own root, and from its allocations in other tenants' pools in a
-/// space of that name, the widest first.
+/// All chains of pools and allocations that contain a block. The first starts at the tenant's own root pool. The others
+/// start at the tenant's allocations in other tenants' pools in a space of that name, the widest first.
 pub(super) fn containment_chains(
     store: &Store,
     tenant: TenantId,
@@ -274,7 +277,8 @@ pub(super) fn containment_chains(
     own.into_iter().chain(elsewhere)
 }
 
-/// The chain down from a pool, or from a child pool's allocation, as far as the tenant may see it.
+/// The chain from the pool `next` down to a block, as far as the tenant may see it. If `begin` is given, the chain
+/// starts with that allocation and its pool.
 fn containment_chain_from(
     store: &Store,
     tenant: TenantId,
@@ -287,7 +291,7 @@ fn containment_chain_from(
         .iter()
         .map(|id| store.allocation(*id).pool)
         .collect();
-    // A child lies in its parent and is one deeper: at most as many steps as pools nest.
+    // Each step goes down to a child pool, so the depth of the pools bounds this loop.
     while let Some(pool) = next {
         pools.push(pool);
         let allocation = store
@@ -301,7 +305,7 @@ fn containment_chain_from(
                 Holder::Claim(_) | Holder::Reservation { .. } => None,
             }
         });
-        // The contents of another tenant's child pool are private.
+        // The contents of another tenant's child pool are private, unless that pool is shared with the tenant.
         next = next.filter(|id| {
             let pool = store.pool(*id);
             pool.tenant == tenant || pool.spec.shared_with.allows(tenant_name(store, tenant))
@@ -310,8 +314,8 @@ fn containment_chain_from(
     (pools, allocations)
 }
 
-/// A tenant's allocations inside a block, in other tenants' pools in a space of that name. A limited number are
-/// examined, counted over all spaces.
+/// A tenant's allocations inside a block, in other tenants' pools in a space of that name. Examines at most
+/// [`LIST_ROWS_EXAMINED_MAX`] allocations, including those in other spaces.
 pub(super) fn cross_tenant_allocations_in(
     store: &Store,
     tenant: TenantId,
@@ -343,14 +347,14 @@ pub(super) fn last_pool_change(store: &Store, id: PoolId) -> u64 {
         .tables()
         .pool_statuses
         .get(id)
-        .map_or(0, |it| it.revision);
+        .map_or(0, |status| status.revision);
     store.pool(id).revision.max(content)
 }
 
-/// Whether a claim has moved from this block, which its host may still use.
+/// Whether `kept` is the released block that a claim has moved from. The claim's host may still use that block.
 pub(super) fn is_old_block_of_moved_claim(store: &Store, kept: &Allocation) -> bool {
     if store.is_rule_active(VersionedRule::MarksAreTyped) {
-        return kept.grace_period().is_some_and(|it| it.moved);
+        return kept.grace_period().is_some_and(|grace| grace.moved);
     }
     store.is_rule_active(VersionedRule::ClaimsMoveBetweenPools)
         && kept.grace_period().is_some()

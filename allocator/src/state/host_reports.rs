@@ -22,7 +22,7 @@ use super::store::Store;
 use super::store::txn::Txn;
 use super::validation::{count_limit_check, invalid_field_rejection};
 
-/// Implements [`State::host_reports`](crate::State::host_reports).
+/// Lists the hosts' reports that the caller may see. Implements [`State::host_reports`](crate::State::host_reports).
 pub(super) fn host_reports_list(
     store: &Store,
     tenant: &Name,
@@ -36,6 +36,7 @@ pub(super) fn host_reports_list(
         .collect()
 }
 
+/// Lists the hosts that have not answered the roll call.
 /// Implements [`State::awaited_hosts`](crate::State::awaited_hosts).
 pub(super) fn awaited_hosts(
     store: &Store,
@@ -54,6 +55,7 @@ pub(super) fn awaited_hosts(
         .collect()
 }
 
+/// Sums the conflicts in the reports of all tenants.
 /// Implements [`State::host_conflict_count`](crate::State::host_conflict_count).
 pub(super) fn host_conflict_count(store: &Store) -> u64 {
     let tenants = store.tables().tenants.iter();
@@ -88,7 +90,7 @@ pub(super) fn store_host_recovery_report(
     }
     let has_roll_call = !tenant.roll_call.is_empty();
     let reports = Arc::make_mut(&mut tenant.reports);
-    // An earlier report is no answer.
+    // A roll call that starts outside a recovery discards the earlier reports, because they do not answer it.
     if has_roll_call && !was_asking && !store.meta().recovering {
         reports.clear();
     }
@@ -107,7 +109,8 @@ pub(super) fn store_host_recovery_report(
         messages: report.conflicts.iter().take(room).cloned().collect(),
         details: details.clone(),
     };
-    // An empty report only withdraws conflicts. Hosts come and go, so it is not stored.
+    // An empty report only withdraws the host's earlier conflicts. Hosts come and go, so an empty report is stored only
+    // if a recovery, a roll call or a closed pool waits for it, or before state version 5.
     let is_empty = host.recovered == 0 && host.conflicts == 0 && *details == HostDetails::default();
     let is_answer = (store.meta().recovering || has_roll_call) && report.roll_call.is_none();
     if is_answer

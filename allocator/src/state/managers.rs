@@ -11,7 +11,7 @@ use crate::types::{ClaimSpec, Labels, LabelsChange, Manager, PoolSpec, Rejection
 use super::store::Store;
 use super::validation::invalid_field_rejection;
 
-/// A change of an edit that can affect the manager.
+/// One of an edit's changes that can affect the manager.
 #[derive(Clone, Copy)]
 pub(super) enum MetadataChange<'a> {
     Labels(&'a LabelsChange),
@@ -22,7 +22,7 @@ pub(super) enum MetadataChange<'a> {
 /// The manager of a claim or pool, with the fields that can declare one.
 pub(super) struct Metadata<'a> {
     keys: LegacyKeys,
-    /// The manager that its name declares.
+    /// The manager that the object's name declares; `None` if the name declares no manager.
     by_name: Option<Manager>,
     manager: &'a mut Option<Manager>,
     labels: &'a mut Labels,
@@ -70,12 +70,13 @@ impl<'a> Metadata<'a> {
     }
 }
 
-/// The manager of a new claim. None is stored before state version 6.
+/// The manager to store for a new claim; `None` if the claim has no manager, and always before state version 6.
 pub(super) fn manager_to_store(store: &Store, spec: &ClaimSpec) -> Option<Manager> {
     legacy::claim_manager(spec).filter(|_| store.is_rule_active(VersionedRule::MarksAreTyped))
 }
 
-/// Applies the changes of one edit.
+/// Applies an edit's changes to the labels, annotations and manager. Rejects a stated manager that contradicts the
+/// object's name, labels or annotations.
 pub(super) fn edit_metadata(
     store: &Store,
     object: &mut Metadata<'_>,
@@ -96,10 +97,10 @@ pub(super) fn edit_metadata(
         MetadataChange::Labels(_) | MetadataChange::Annotations(_) => None,
     });
     object.apply(changes, keys);
-    if let Some(manager) = stated.filter(|it| *it != object.declared_manager()) {
+    if let Some(manager) = stated.filter(|manager| *manager != object.declared_manager()) {
         remove_other_managers_keys(object.labels, keys.labels, manager);
         remove_other_managers_keys(object.annotations, keys.annotations, manager);
-        // A key that the edit itself sets comes back, and contradicts the manager.
+        // Apply the changes again: if the edit itself sets another manager's key, the check below must reject it.
         object.apply(changes, keys);
     }
     let declared = object.declared_manager();
@@ -112,7 +113,8 @@ pub(super) fn edit_metadata(
     Ok(())
 }
 
-/// Checks that the manager which a request states is the one that the object declares, if it declares any.
+/// Checks that a request states the same manager as the object's name, labels or annotations declare. Passes if they
+/// declare no manager.
 pub(super) fn check_manager_agrees(
     stated: Option<Manager>,
     declared: Option<Manager>,

@@ -19,11 +19,12 @@ use super::store::txn::Txn;
 /// When a command is allowed to grow the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MemoryGrowthClass {
-    /// Always. It frees memory, adds little, or is needed to keep an allocation or the cluster.
+    /// Always, because the command frees memory, adds little, or is needed to keep an allocation or the cluster.
     AlwaysAllowed,
-    /// Until the reserve is used up, too: recovery, and reconciliation, which needs suspects before it releases.
+    /// Also during the alarm, until the reserve above the limit is used up. This class is for recovery, and for
+    /// reconciliation, which must record suspects before it releases anything.
     MayUseReserve,
-    /// Until the alarm.
+    /// Only while the alarm is not raised.
     BlockedByAlarm,
 }
 
@@ -35,7 +36,8 @@ pub(super) fn active_memory_alarm(store: &Store) -> Option<MemoryAlarm> {
     })
 }
 
-/// Makes a change, unless it grows the objects during the alarm.
+/// Runs `change`. If the alarm blocks this growth class and the objects' memory has grown, rolls the change back and
+/// rejects it.
 pub(super) fn with_memory_alarm_check(
     txn: &mut Txn<'_>,
     growth: MemoryGrowthClass,
@@ -61,8 +63,8 @@ pub(super) fn with_memory_alarm_check(
     })
 }
 
-/// Drops events that are past a bound until the state takes no more than it did before the command. A large claim
-/// displaces hundreds of small events.
+/// Drops events that exceed a retention limit until the state uses no more memory than before the command. A fixed
+/// number of events is not enough, because a large claim displaces hundreds of small events.
 pub(super) fn drop_events_to_offset_growth(store: &mut Store, total_bytes_before: u64) {
     if !store.is_rule_active(VersionedRule::HistoryCountsMemory) {
         return;
@@ -76,7 +78,7 @@ pub(super) fn drop_events_to_offset_growth(store: &mut Store, total_bytes_before
     }
 }
 
-/// The growth class of a command. A batch is checked per operation.
+/// The growth class of a command. A batch itself is always allowed, because each of its operations is checked.
 #[deny(clippy::wildcard_enum_match_arm)]
 pub(super) fn command_growth_class(store: &Store, command: &Command) -> MemoryGrowthClass {
     match command {
@@ -152,7 +154,8 @@ impl MemoryGrowthClass {
         }
     }
 
-    /// A cluster may always leave. Claims are checked one by one, as in a batch.
+    /// The growth class of a write of a slice. Deleting the slice is always allowed, and so is an update in which
+    /// clusters leave and the pool does not change. The write's claims are still checked one by one, as in a batch.
     fn growth_class_of_slice_write(write: &SliceWrite) -> Self {
         match write {
             SliceWrite::Update(_, changes, clusters)

@@ -1,10 +1,12 @@
-//! Tracks the recovery after a restore from a backup: whether it is active, which CNI hosts have re-registered their
-//! pods' addresses, and which revisions were lost.
+//! Answers queries about the recovery after a restore from a backup: whether the recovery is active, and which
+//! revisions and times were lost.
 //!
-//! A tenant that may have been reinstalled under running pods has a *roll call* instead. Until it ends, the CNI plugin's
-//! new pools start closed, and pods get no address from a pool that nobody has opened.
+//! A tenant that may have been reinstalled under running pods has a *roll call* instead of a recovery: its hosts are
+//! asked to report their pods' addresses. Until the roll call ends, the CNI plugin's new pools start closed, and pods
+//! get no address from a pool that nobody has opened.
 //!
-//! Closed pools are in [`super::pools::closing`], recovery claims in [`super::claims::recover`].
+//! Closed pools are in [`super::pools::closing`], recovery claims in [`super::claims::recover`], and the hosts' reports
+//! in [`super::host_reports`].
 
 use crate::record::Allocation;
 use crate::types::{Compacted, Name, RecoveryView, Restore, len_to_u64};
@@ -18,7 +20,7 @@ const MEMBER_REVISION_LAG_MAX: u64 = 1 << 32_u32;
 /// The value of `access_since` while access control is on and there is no token yet.
 pub(super) const ACCESS_SINCE_NO_TOKEN_YET: u64 = 0;
 
-/// Implements [`State::recovery`](crate::State::recovery).
+/// Returns the state of the recovery. Implements [`State::recovery`](crate::State::recovery).
 pub(super) fn recovery_status(store: &Store) -> RecoveryView {
     let pools = store
         .tables()
@@ -32,17 +34,18 @@ pub(super) fn recovery_status(store: &Store) -> RecoveryView {
     }
 }
 
-/// Implements [`State::is_recovering`](crate::State::is_recovering).
+/// Whether a recovery is active. Implements [`State::is_recovering`](crate::State::is_recovering).
 pub(super) fn is_recovering(store: &Store) -> bool {
     store.meta().recovering
 }
 
-/// Implements [`State::has_roll_call`](crate::State::has_roll_call).
+/// Whether the tenant has a roll call in progress. Implements [`State::has_roll_call`](crate::State::has_roll_call).
 pub(super) fn has_roll_call(store: &Store, tenant: &Name) -> bool {
     let id = tenant_find_or_reject(store, tenant);
     id.is_ok_and(|id| !store.tenant(id).roll_call.is_empty())
 }
 
+/// Returns the restore that lost this revision, if any.
 /// Implements [`State::restore_that_lost`](crate::State::restore_that_lost).
 pub(super) fn restore_that_lost(store: &Store, revision: u64) -> Option<&Restore> {
     let restores = &store.meta().restores;
@@ -55,13 +58,14 @@ pub(super) fn restore_that_lost(store: &Store, revision: u64) -> Option<&Restore
     })
 }
 
-/// The restore that lost this wall time: it lies between a backup and its restore.
+/// The restore that lost the changes made at this wall time; `None` unless the time lies between a backup and its
+/// restore.
 pub(super) fn restore_that_lost_time(store: &Store, at_ms: u64) -> Option<&Restore> {
     let mut restores = store.meta().restores.iter();
     restores.find(|restore| restore.backup_at_ms < at_ms && at_ms < restore.at_ms)
 }
 
-/// The history that a restore lost, as an error that names the revision to resume from.
+/// The error for a read of history that a restore lost. The error names the revision to resume from.
 pub(super) fn lost_history_error(store: &Store, restore: &Restore) -> Compacted {
     let kept = store.meta().dropped.map(|id| id.revision.saturating_add(1));
     Compacted {
@@ -69,14 +73,15 @@ pub(super) fn lost_history_error(store: &Store, restore: &Restore) -> Compacted 
     }
 }
 
-/// Whether the holder has confirmed the allocation since the last restore. In a closed pool nothing else changes a
-/// live allocation.
+/// Whether the holder has confirmed a live allocation since the last restore, or there was no restore. The allocation's
+/// revision shows this, because in a closed pool only a confirmation changes a live allocation.
 pub(super) fn is_confirmed_since_restore(store: &Store, allocation: &Allocation) -> bool {
     let restore = store.meta().restores.last();
     allocation.grace_period().is_none()
         && restore.is_none_or(|restore| allocation.revision >= restore.revision)
 }
 
+/// Whether access control is on but no token exists yet.
 /// Implements [`State::awaits_first_token`](crate::State::awaits_first_token).
 pub(super) fn awaits_first_token(store: &Store) -> bool {
     store.meta().access_since == Some(ACCESS_SINCE_NO_TOKEN_YET)

@@ -29,11 +29,12 @@ const JSON_SAFE_COUNTER_LIMIT: u64 = 1 << 53_u32;
 const COUNTER_JUMP_MIN: u64 = 1_000_000_000_000;
 /// The random part of a jump is at most the remaining range divided by this, which allows 200 successive restores.
 const COUNTER_JUMP_RANGE_DIVISOR: u64 = 32;
-/// A pool that was written this shortly before the end of a backup is the most likely to lack a write.
+/// A pool counts as recently written if it changed within this time before the end of the backup. Such pools are the
+/// most likely to lack a write.
 const RECENT_WRITE_MS: u64 = 60_000;
-/// The state version that stores a [`RestoredTail`].
+/// The first state version that stores a [`RestoredTail`].
 const RESTORED_TAIL_VERSION: u32 = 7;
-/// The actor in the history.
+/// The actor that the events of a restore name.
 const RESTORE_ACTOR: RequestActor<'static> = RequestActor {
     actor: "restore",
     source: "",
@@ -42,7 +43,7 @@ const RESTORE_ACTOR: RequestActor<'static> = RequestActor {
 /// The inputs of a restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RestoreOptions {
-    /// The backup's tokens stay valid.
+    /// Whether the backup's tokens stay valid. Otherwise the restore revokes them.
     pub keep_tokens: bool,
     /// Random bits, which decide how far the counters skip.
     pub random: u64,
@@ -61,6 +62,7 @@ pub struct Restored {
     pub bindings: Vec<Name>,
 }
 
+/// Restores the state, and raises its state version to `version`.
 /// Implements [`State::restore_to_version`](crate::State::restore_to_version).
 pub(super) fn restore_to_version(
     store: &mut Store,
@@ -70,7 +72,7 @@ pub(super) fn restore_to_version(
     restore_with_tail(store, options, version, None)
 }
 
-/// Implements [`State::restore_replayed`](crate::State::restore_replayed).
+/// Restores the state of a continuous backup. Implements [`State::restore_replayed`](crate::State::restore_replayed).
 pub(super) fn restore_replayed(
     store: &mut Store,
     options: RestoreOptions,
@@ -90,7 +92,7 @@ fn restore_with_tail(
     let skip = counter_jump(store, options.random);
     let mut txn = Txn::begin(store, RESTORE_ACTOR, None);
     txn.begin_recovery(tail, skip, version, options.wall_ms);
-    // The following commands need no credential.
+    // Turn access control off, so that the commands that revoke the tokens need no credential.
     txn.set_access_since(None);
     txn.finish();
 
@@ -101,7 +103,8 @@ fn restore_with_tail(
     };
     let mut txn = Txn::begin(store, RESTORE_ACTOR, None);
     recovery_reports_drop(&mut txn);
-    // 0.4.0 repeated the activation of its version in every restore, which can take a revision.
+    // Release 0.4.0 repeated the activation of state version 5 in every restore, which can create a revision. A restore
+    // to version 5 therefore does the same.
     convert_records(
         &mut txn,
         if version == 5 {
@@ -126,6 +129,7 @@ fn restore_with_tail(
     }
 }
 
+/// Returns how complete a restore of this state would be.
 /// Implements [`State::restorable_completeness`](crate::State::restorable_completeness).
 pub(super) fn restorable_completeness(
     store: &Store,
@@ -143,15 +147,20 @@ pub(super) fn restorable_completeness(
         .meta()
         .restored_tail
         .as_ref()
-        .and_then(|it| it.completeness);
+        .and_then(|tail| tail.completeness);
     Some(Completeness {
-        until_ms: previous.map_or(restore.backup_at_ms, |it| it.until_ms),
-        omits_entries: previous.iter().chain(&backup).any(|it| it.omits_entries),
+        until_ms: previous.map_or(restore.backup_at_ms, |previous| previous.until_ms),
+        omits_entries: previous
+            .iter()
+            .chain(&backup)
+            .any(|completeness| completeness.omits_entries),
     })
 }
 
 fn describe_tail(store: &Store, completeness: Option<Completeness>) -> RestoredTail {
-    let end_ms = completeness.map_or(store.clock().wall_ms(), |it| it.until_ms);
+    let end_ms = completeness.map_or(store.clock().wall_ms(), |completeness| {
+        completeness.until_ms
+    });
     let since_ms = end_ms.saturating_sub(RECENT_WRITE_MS);
     // Before state version 6, only the history dates a pool's last allocation.
     let events = &store.tables().events;
@@ -172,7 +181,7 @@ fn describe_tail(store: &Store, completeness: Option<Completeness>) -> RestoredT
         _ => &pool.spec,
     });
     let names: BTreeSet<_> = specs
-        .map(|it| (it.tenant.clone(), it.name.clone()))
+        .map(|spec| (spec.tenant.clone(), spec.name.clone()))
         .collect();
     RestoredTail {
         completeness: restorable_completeness(store, completeness),

@@ -11,10 +11,10 @@ use super::store::Store;
 use super::store::txn::Txn;
 use super::validation::FieldProblems;
 
-/// Milliseconds of a second.
+/// Milliseconds per second.
 const MS_PER_SECOND: u64 = 1_000;
 
-/// Implements [`State::settings`](crate::State::settings).
+/// Returns the current settings. Implements [`State::settings`](crate::State::settings).
 pub(super) fn current_settings(store: &Store) -> Settings {
     let bounds = &store.meta().bounds;
     Settings {

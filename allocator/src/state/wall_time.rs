@@ -16,18 +16,20 @@ use crate::types::{Outcome, Position, Stamp};
 use super::store::Store;
 use super::store::txn::Txn;
 
-/// A smaller step back is left to slewing.
+/// Wall time is corrected automatically only if it is ahead by more than this. A smaller error is left to slewing.
 const AUTO_CORRECTION_MIN_MS: u64 = 60_000;
 /// A step back undoes a forward step if they differ by at most the forward step divided by this.
 const JUMP_TOLERANCE_DIVISOR: u64 = 20;
 
+/// Returns the correction that left the dates around `at_ms` uncertain, if any.
 /// Implements [`State::uncertain_correction`](crate::State::uncertain_correction).
 pub(super) fn uncertain_correction(store: &Store, at_ms: u64) -> Option<&Correction> {
     let mut corrections = store.meta().corrections.iter();
     corrections.find(|correction| correction.is_uncertain_at(at_ms))
 }
 
-/// Advances both clocks by the stamp of an entry.
+/// Advances the log clock and the wall time by the stamp of an entry. Corrects the wall time if the stamp undoes an
+/// earlier forward jump.
 pub(super) fn advance_clocks(txn: &mut Txn<'_>, at: Position, stamp: &Stamp) {
     txn.advance_clock(at, stamp);
     if txn
@@ -42,12 +44,13 @@ pub(super) fn advance_clocks(txn: &mut Txn<'_>, at: Position, stamp: &Stamp) {
     }
 }
 
-/// The operator states that the clocks are right now.
+/// Sets the wall time back to the last stamp, because an operator has stated that the nodes' clocks are right. Does
+/// nothing unless the wall time is ahead.
 pub(super) fn force_wall_time_correction(txn: &mut Txn<'_>) -> Outcome {
     if txn.store().clock().ahead_ms() > 0 {
         let (correction, first) = compute_time_correction(txn.store());
         txn.ensure_command_revision();
-        // The journal cannot undo a correction, and the answer to a dry run does not depend on it.
+        // A dry run skips the correction: the journal cannot undo it, and the answer does not depend on it.
         if !txn.has_open_savepoint() {
             txn.apply_time_correction(correction, first);
         }
@@ -55,7 +58,8 @@ pub(super) fn force_wall_time_correction(txn: &mut Txn<'_>) -> Outcome {
     Outcome::Done
 }
 
-/// The correction to the time of the last stamp, and the number of the first event that it redates.
+/// Returns the correction that sets the wall time back to the last stamp, and the sequence number of the first event
+/// that it redates.
 fn compute_time_correction(store: &Store) -> (Correction, u64) {
     let (clock, ring) = (store.clock(), &store.tables().events);
     let mut correction = Correction {
@@ -88,7 +92,8 @@ fn compute_time_correction(store: &Store) -> (Correction, u64) {
         correction.first_revision = revision_of(first);
     }
     let leadership = ring.partition_point(|event| event.now_ms <= clock.leadership_since_ms());
-    // The long outage between a backup and its restore lies before every event of the restored cluster.
+    // The events since a restore can be dated by counting back too, because the long outage between the backup and the
+    // restore lies before all of them.
     let restored = store.meta().restores.last().map(|restore| restore.revision);
     let restored = restored.filter(|revision| *revision > correction.first_revision);
     correction.exact_revision = revision_of(leadership).min(restored.unwrap_or(u64::MAX));

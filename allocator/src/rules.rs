@@ -14,7 +14,7 @@
 //! A log entry activates a version, so all nodes switch at the same command, and replaying the log gives the original
 //! results. Until that entry, everything that is stored or sent is the same as in the previous version.
 //!
-//! To change a rule, add a `VersionedRule` and check it with [`State::is_rule_active`](crate::State). To add a field, see
+//! To change a rule, add a `VersionedRule` and check it with `Store::is_rule_active`. To add a field, see
 //! [`crate::versioned`]. To add a command, return its version from [`Command::since`](crate::command::Command::since). A version can be extended until
 //! a binary that knows it is released.
 

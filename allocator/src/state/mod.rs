@@ -1,10 +1,18 @@
 //! The replicated state (tenants, pools, allocations, history) and the code that applies log entries to it.
 //!
 //! An entry is applied by calling [`State::entry_begin`], [`State::command_apply`] for each command, and
-//! [`State::entry_end`]. Readers may run between these calls, so they never see a partly applied command. A rejected
-//! command changes nothing. Most commands have a read-only *decide* step, which can reject them, and then a *commit* step.
-//! A command that can be rejected after its first write runs in `with_rollback_on_rejection`. All writes go through
-//! `store`, whose journal undoes them.
+//! [`State::entry_end`]. Readers may run between these calls, so they never see a partly applied command.
+//!
+//! A function's first parameter says what it may touch:
+//! - `&Store`: a query or a decision, which can only read. The store owns the records and their indexes.
+//! - `&mut Txn`: a command or a commit. The transaction exists for one command, and has the store's write methods.
+//! - `&mut Store`: the code in `commands` and `restore` that begins and finishes transactions.
+//!
+//! [`State`] is only a facade for these functions. A module may call only the modules below it, in the order that
+//! `cluster-tests/tests/repository/layering.rs` declares.
+//!
+//! A rejected command changes nothing. Most commands have a read-only *decide* step, which can reject them, and then a
+//! *commit* step. A command that can be rejected after its first write runs in `Txn::with_rollback_on_rejection`.
 //!
 //! Invariants, which [`State::verify`] checks by recomputing them:
 //! 1. No two allocations of a pool overlap, and each lies in one of the pool's CIDRs.

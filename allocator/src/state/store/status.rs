@@ -1,6 +1,7 @@
 //! Derives the status record of a pool: whether the pool is exhausted, violates its policy or is empty, and since when.
 //!
-//! A command that changes a pool's allocations or settings must call `mark_allocations_changed`.
+//! A command that changes a pool's allocations or settings must call `mark_allocations_changed` (invariant 26). The store
+//! does not call it by itself, because the order of writes is part of the digest that all releases must agree on.
 
 use crate::record::{Content, Pool, PoolBlock, PoolId, table};
 use crate::rules::VersionedRule;
@@ -13,12 +14,12 @@ use super::journal::UndoEntry;
 use super::txn::Txn;
 
 impl Txn<'_> {
-    /// Records that the pool's allocations changed at the current revision.
+    /// Records that the pool's allocations changed at the current revision, and recomputes the pool's status.
     pub(crate) fn mark_allocations_changed(&mut self, pool: PoolId) {
         self.refresh_pool_status(pool, None);
     }
 
-    /// Like `mark_allocations_changed`, for a block that the pool's strategy chose.
+    /// Like `mark_allocations_changed`, after the pool's strategy chose `block`. `NextFit` continues after that block.
     pub(crate) fn advance_pool_cursor(&mut self, pool: PoolId, block: Prefix) {
         self.refresh_pool_status(pool, Some(block));
     }
@@ -69,13 +70,13 @@ impl Txn<'_> {
     pub(crate) fn postpone_empty_pool_deletion(&mut self, pool: PoolId, by_ms: u64) {
         let before = self.store.tables.pool_statuses.get(pool).copied();
         let after = before.map(|content| Content {
-            empty_since_ms: content.empty_since_ms.map(|it| it.saturating_add(by_ms)),
+            empty_since_ms: content.empty_since_ms.map(|since_ms| since_ms.saturating_add(by_ms)),
             ..content
         });
         self.store.set_pool_status(pool, before, after);
     }
 
-    /// Removes the status record of a pool that is about to go.
+    /// Removes the status record of a pool that is about to be removed.
     pub(crate) fn remove_pool_status(&mut self, pool: PoolId) {
         self.store.set_pool_status(
             pool,
@@ -86,6 +87,7 @@ impl Txn<'_> {
 }
 
 impl Store {
+    /// Whether a claim of the pool's default length would find no block.
     pub(crate) fn is_exhausted(&self, pool: PoolId) -> bool {
         !self
             .pool_index(pool)
@@ -142,32 +144,34 @@ impl Store {
             && free == size(self.skipped_special_addresses(id).count())
     }
 
-    /// The network, broadcast and anycast addresses of the subnets that have a gateway, and the pool's name servers; each once.
+    /// The free addresses that the pool does not choose for a host, each once: the network, broadcast and anycast addresses
+    /// of its subnets that have a gateway, and its name servers.
     pub(crate) fn skipped_special_addresses(&self, id: PoolId) -> impl Iterator<Item = Address> {
         let pool = self.tables.pool(id);
         let ends = self.blocks_with_skipped_ends(pool).flat_map(|block| {
             let addresses = unusable_addresses(block.subnet).map(|(address, _)| address);
-            addresses.filter(|it| block.cidr.contains_address(*it))
+            addresses.filter(|address| block.cidr.contains_address(*address))
         });
         let dns = pool_and_ancestors(&self.tables, pool)
-            .find_map(|it| it.spec.network_config.dns.as_deref());
+            .find_map(|above| above.spec.network_config.dns.as_deref());
         let dns = dns.filter(|_| self.is_rule_active(VersionedRule::NameServersAreSkipped));
-        let servers = dns.map_or(&[][..], |it| &it.nameservers);
+        let servers = dns.map_or(&[][..], |dns| &dns.nameservers);
         let distinct = servers
             .iter()
             .enumerate()
             .filter_map(move |(index, server)| {
-                let is_first = !servers.iter().take(index).any(|it| it == server);
+                let is_first = !servers.iter().take(index).any(|earlier| earlier == server);
                 (is_first && Family::of(*server) == pool.family).then_some(*server)
             });
-        let all = ends.filter(|it| !servers.contains(it)).chain(distinct);
+        let all = ends.filter(|end| !servers.contains(end)).chain(distinct);
         all.filter(move |address| {
             let single = Prefix::single(*address);
             let trie = self.pool_index(id).trie_containing(single);
-            trie.is_some_and(|it| it.covering_allocation(&self.index.nodes, single).is_none())
+            trie.is_some_and(|trie| trie.covering_allocation(&self.index.nodes, single).is_none())
         })
     }
 
+    /// The pool's blocks in which it does not choose the subnet's network, broadcast or anycast address.
     pub(crate) fn blocks_with_skipped_ends<'p>(
         &self,
         pool: &'p Pool,
@@ -176,6 +180,6 @@ impl Store {
             && !pool.spec.all_addresses;
         pool.blocks
             .iter()
-            .filter(move |it| skips && it.gateway.is_some())
+            .filter(move |block| skips && block.gateway.is_some())
     }
 }

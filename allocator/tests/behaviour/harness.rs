@@ -87,7 +87,7 @@ impl StateHarness {
             "a change has a revision"
         );
         self.state.entry_end();
-        if let Err(failure) = self.state.verify() {
+        if let Err(failure) = self.state.verify_with_pool_statuses() {
             panic!("{failure}");
         }
         answer
@@ -103,7 +103,7 @@ impl StateHarness {
         };
         let mono_ms = self.index * 10 + self.skipped_ms;
         let answers = self.state.apply(at, &log_entry(mono_ms, commands));
-        self.state.verify().unwrap();
+        self.state.verify_with_pool_statuses().unwrap();
         let outcomes = answers.into_iter().map(|answer| answer.result.unwrap());
         outcomes.collect()
     }

@@ -15,6 +15,7 @@ use crate::types::{Answer, Entry, Envelope, Position, Rejection, Stamp};
 
 use super::commands::{command_apply, dry_run, entry_begin, entry_end, memory_refusal};
 use super::store::Store;
+use super::verify::statuses::verify_pool_statuses;
 use super::verify::{VerifyFailure, verify_snapshot, verify_store};
 
 /// The replicated state of the allocator.
@@ -107,6 +108,18 @@ impl State {
     /// The first invariant that does not hold.
     pub fn verify(&self) -> Result<(), VerifyFailure> {
         verify_store(&self.store)
+    }
+
+    /// Like [`State::verify`], and also recomputes the derived status of each pool.
+    ///
+    /// Tests call this after each command. Stored data is not held to it: a stale status endangers no address, and an
+    /// earlier release may have left one.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn verify_with_pool_statuses(&self) -> Result<(), VerifyFailure> {
+        self.verify()?;
+        verify_pool_statuses(&self.store)
     }
 
     /// Checks that a snapshot's pages load into the same state, and verifies that state.

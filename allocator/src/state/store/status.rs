@@ -70,7 +70,9 @@ impl Txn<'_> {
     pub(crate) fn postpone_empty_pool_deletion(&mut self, pool: PoolId, by_ms: u64) {
         let before = self.store.tables.pool_statuses.get(pool).copied();
         let after = before.map(|content| Content {
-            empty_since_ms: content.empty_since_ms.map(|since_ms| since_ms.saturating_add(by_ms)),
+            empty_since_ms: content
+                .empty_since_ms
+                .map(|since_ms| since_ms.saturating_add(by_ms)),
             ..content
         });
         self.store.set_pool_status(pool, before, after);
@@ -167,7 +169,10 @@ impl Store {
         all.filter(move |address| {
             let single = Prefix::single(*address);
             let trie = self.pool_index(id).trie_containing(single);
-            trie.is_some_and(|trie| trie.covering_allocation(&self.index.nodes, single).is_none())
+            trie.is_some_and(|trie| {
+                trie.covering_allocation(&self.index.nodes, single)
+                    .is_none()
+            })
         })
     }
 

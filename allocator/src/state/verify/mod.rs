@@ -8,6 +8,7 @@ mod marks;
 mod owners;
 mod plans;
 mod pools;
+pub(super) mod statuses;
 mod vlans;
 
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -68,7 +68,7 @@ impl ApiHarness {
             commands: vec![envelope],
         };
         let answers = self.state.apply(at, &entry);
-        self.state.verify().unwrap();
+        self.state.verify_with_pool_statuses().unwrap();
         match Reply::of(&answers[0], Viewer::Tenant(&acme_tenant())) {
             Ok(reply) => (reply.status, serde_json::to_value(reply.body).unwrap()),
             Err(problem) => (problem.status, serde_json::to_value(problem).unwrap()),

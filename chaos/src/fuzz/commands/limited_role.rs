@@ -81,7 +81,9 @@ pub fn check_limited_role(seed: u64, counts: &mut LimitedRoleCounts) -> Result<(
         let revision = replicas.states[0].revision();
         let answer = replicas.apply_with_token(command.clone(), token);
         let state = &mut replicas.states[0];
-        state.verify().map_err(|it| format!("{command:?}: {it}"))?;
+        state
+            .verify_with_pool_statuses()
+            .map_err(|it| format!("{command:?}: {it}"))?;
         let after = Listing::of(state);
         listed = follow_pools(&listed, &command, &before, &after);
         if listed != granted_pools(state) {

@@ -1,7 +1,8 @@
 //! Fuzz target for the allocator: builds a history of commands from the input bytes, and applies it to two replicas.
 //!
-//! After each command the replicas must agree with each other and with a dry run, the state must pass `verify`, and no gateway
-//! that a client was told may be free. Nor may an address that a DHCP client may lease.
+//! After each command the replicas must agree with each other and with a dry run, and the state must pass `verify`,
+//! including the derived status of its pools. No gateway that a client was told may be free, and nor may an address that
+//! a DHCP client may lease.
 //!
 //! The simulation draws single commands from the same generator.
 
@@ -146,7 +147,7 @@ fn run_command_history(input: &[u8], options: CommandHistoryOptions) -> CommandH
         );
         history.requests.extend(request);
         let state = &replicas.states[0];
-        if let Err(failure) = state.verify() {
+        if let Err(failure) = state.verify_with_pool_statuses() {
             history.violation = Some(failure.to_string());
         } else if state.version() == options.version {
             history.violation = checker

@@ -111,7 +111,7 @@ impl History {
         }
         history
             .state
-            .verify()
+            .verify_with_pool_statuses()
             .unwrap_or_else(|failure| panic!("IPAM_SEED={seed}: {failure}"));
         history
     }

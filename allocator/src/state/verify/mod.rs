@@ -47,9 +47,9 @@ use vlans::verify_vlans;
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerifyFailure {
-    /// Its number in the list at the top of the module [`crate::state`].
+    /// The invariant's number in the list at the top of the module [`crate::state`].
     pub invariant: u8,
-    /// What was found.
+    /// A description of the record or counter that violates the invariant.
     pub detail: String,
 }
 
@@ -84,7 +84,7 @@ pub(crate) fn check_invariant(
 /// The allocations of each pool.
 pub(crate) type AllocationsByPool<'a> = BTreeMap<PoolId, Vec<(AllocationId, &'a Allocation)>>;
 
-/// Implements [`State::verify_snapshot`](crate::State::verify_snapshot).
+/// Checks that a snapshot's pages load into the same state (invariant 12), and verifies that state.
 pub(super) fn verify_snapshot(snapshot: &Snapshot) -> Result<(), VerifyFailure> {
     let loaded = Store::from_pages(snapshot.pages()).map_err(|error: LoadError| VerifyFailure {
         invariant: 12,
@@ -96,7 +96,7 @@ pub(super) fn verify_snapshot(snapshot: &Snapshot) -> Result<(), VerifyFailure> 
     verify_store(&loaded)
 }
 
-/// Implements [`State::verify`](crate::State::verify).
+/// Recomputes all derived data from the records, and returns the first invariant that does not hold.
 pub(super) fn verify_store(store: &Store) -> Result<(), VerifyFailure> {
     let allocations = verify_allocations(store)?;
     verify_roots_disjoint(store)?;
@@ -132,7 +132,8 @@ pub(super) fn verify_store(store: &Store) -> Result<(), VerifyFailure> {
     })
 }
 
-/// Invariants 1, 5 and 8. Returns the allocations of each pool, by address.
+/// Checks that allocations are disjoint, lie in their pools, are found in the tries and have unique generations
+/// (invariants 1, 5 and 8). Returns the allocations of each pool, sorted by address.
 fn verify_allocations(store: &Store) -> Result<AllocationsByPool<'_>, VerifyFailure> {
     let mut pools = AllocationsByPool::new();
     let mut generations = BTreeSet::new();
@@ -199,7 +200,7 @@ fn verify_allocations(store: &Store) -> Result<AllocationsByPool<'_>, VerifyFail
     Ok(pools)
 }
 
-/// Invariant 2.
+/// Checks that the root pools of each space do not overlap (invariant 2).
 fn verify_roots_disjoint(store: &Store) -> Result<(), VerifyFailure> {
     let mut roots: BTreeMap<(TenantId, &Name), Vec<(Prefix, PoolId)>> = BTreeMap::new();
     let mut blocks = 0_usize;
@@ -232,7 +233,7 @@ fn verify_roots_disjoint(store: &Store) -> Result<(), VerifyFailure> {
     })
 }
 
-/// Invariant 3.
+/// Checks that each block of a child pool is one allocation of its parent (invariant 3).
 fn verify_child_pools(store: &Store) -> Result<(), VerifyFailure> {
     for (id, pool) in store.tables().pools.iter() {
         let is_valid = match pool.parent {
@@ -272,8 +273,9 @@ fn is_child_pool_consistent(store: &Store, id: PoolId, pool: &Pool, parent_id: P
             .tables()
             .allocations
             .get(allocation)
-            .is_some_and(|it| {
-                it.holder == Holder::Child { pool: id } && (it.pool, it.block) == (parent_id, block)
+            .is_some_and(|carved| {
+                carved.holder == Holder::Child { pool: id }
+                    && (carved.pool, carved.block) == (parent_id, block)
             })
     };
     pool.blocks.len() == pool.further.len().saturating_add(1)
@@ -283,7 +285,7 @@ fn is_child_pool_consistent(store: &Store, id: PoolId, pool: &Pool, parent_id: P
         && Some(pool.depth) == parent.depth.checked_add(1)
 }
 
-/// Invariant 4.
+/// Checks that each pool's counters are the sums over its allocations (invariant 4).
 fn verify_pool_address_sums(
     store: &Store,
     allocations: &AllocationsByPool<'_>,
@@ -316,7 +318,7 @@ fn verify_pool_address_sums(
     Ok(())
 }
 
-/// Invariant 6.
+/// Checks that each tenant's usage is the sum over its pools and claims (invariant 6).
 fn verify_tenant_usage(store: &Store) -> Result<(), VerifyFailure> {
     let mut usages: BTreeMap<TenantId, Usage> = store
         .tables()
@@ -346,7 +348,7 @@ fn verify_tenant_usage(store: &Store) -> Result<(), VerifyFailure> {
     Ok(())
 }
 
-/// Invariant 7: each index is sorted and has exactly one entry per record.
+/// Checks that each index of names is sorted and has exactly one entry per record (invariant 7).
 fn verify_indexes(store: &Store) -> Result<(), VerifyFailure> {
     let (index, tables) = (store.index(), store.tables());
     let of_claims = tables
@@ -388,7 +390,7 @@ fn verify_indexes(store: &Store) -> Result<(), VerifyFailure> {
     })
 }
 
-/// Invariant 9.
+/// Checks that events are in order, and match the records of ended allocations and replaced records (invariant 9).
 fn verify_events(store: &Store) -> Result<(), VerifyFailure> {
     let mut before: Option<EventId> = store.meta().dropped;
     let mut ended = store.tables().ended.iter();
@@ -398,7 +400,7 @@ fn verify_events(store: &Store) -> Result<(), VerifyFailure> {
         check_invariant(ordered, 9, || format!("event {number} is out of order"))?;
         before = Some(event.id());
         if event.ends {
-            // A return removes the previous allocation.
+            // The event `Returned` ends the block's previous allocation, which has an older generation.
             let has_record = ended.next().is_some_and(|(_, ended)| {
                 (event.kind == EventKind::Returned && ended.generation < event.generation)
                     || ended.generation == event.generation
@@ -412,10 +414,13 @@ fn verify_events(store: &Store) -> Result<(), VerifyFailure> {
         .tables()
         .events
         .iter()
-        .map(|(_, it)| it.revision)
+        .map(|(_, event)| event.revision)
         .peekable();
     for (number, replaced) in store.tables().replaced.iter() {
-        while revisions.next_if(|it| *it < replaced.revision).is_some() {}
+        while revisions
+            .next_if(|revision| *revision < replaced.revision)
+            .is_some()
+        {}
         check_invariant(revisions.peek() == Some(&replaced.revision), 9, || {
             format!("replaced record {number} has no event")
         })?;
@@ -430,7 +435,7 @@ fn verify_events(store: &Store) -> Result<(), VerifyFailure> {
     })
 }
 
-/// Invariant 10, and 7 for ended allocations.
+/// Checks the reference counts of the interned strings (invariant 10), and the index of ended allocations (invariant 7).
 fn verify_interned_strings(store: &Store) -> Result<(), VerifyFailure> {
     let (mut interner, mut ended) = (StringInterner::default(), EndedAllocationIndex::default());
     build_history_indexes(store.tables(), &mut interner, &mut ended).map_err(|what| {

@@ -199,7 +199,8 @@ fn the_state_machine_has_only_listed_layers_and_no_methods_outside_them() {
         for line in text.lines().filter(|line| !line.starts_with([' ', '/'])) {
             let words: Vec<&str> = line
                 .split(|letter: char| !letter.is_alphanumeric())
-                .filter(|word| word.starts_with(char::is_uppercase))
+                // A single letter is a type parameter.
+                .filter(|word| word.len() > 1 && word.starts_with(char::is_uppercase))
                 .collect();
             let Some(name) = words.first().map(|name| (layer.clone(), name.to_string())) else {
                 continue;

@@ -38,11 +38,11 @@ pub(super) fn next_free_block(
     let search = BlockSearchCriteria { length, spans };
     let spec = &store.pool(pool).spec;
     let found = match spec.strategy {
-        Strategy::FirstFit if spec.sparse => index.find_in_largest_free_block(nodes, search),
-        Strategy::FirstFit => index.find_first_fit(nodes, search, Wanted::UpTo(length)),
-        Strategy::BestFit => index.find_best_fit(nodes, search),
-        Strategy::NextFit => index.find_next_fit(nodes, search, next_fit_cursor(store, pool)),
-        Strategy::LeastUtilized => index.find_in_least_utilized_cidr(nodes, search),
+        Strategy::FirstFit if spec.sparse => find_in_largest_free_block(index, nodes, search),
+        Strategy::FirstFit => find_first_fit(index, nodes, search, Wanted::UpTo(length)),
+        Strategy::BestFit => find_best_fit(index, nodes, search),
+        Strategy::NextFit => find_next_fit(index, nodes, search, next_fit_cursor(store, pool)),
+        Strategy::LeastUtilized => find_in_least_utilized_cidr(index, nodes, search),
     };
     found.ok_or_else(|| {
         let (tenant, name) = tenant_and_pool_name(store, pool);
@@ -119,7 +119,8 @@ pub(crate) fn next_free_block_from_preferred(
 ) -> Option<Prefix> {
     let length = preferred.length();
     let before = address_number(preferred.first()).checked_sub(1);
-    store.pool_index(pool).find_next_fit(
+    find_next_fit(
+        store.pool_index(pool),
         &store.index().nodes,
         BlockSearchCriteria { length, spans },
         before,
@@ -149,97 +150,95 @@ fn spans_without_addresses(spans: &[AddressSpan], addresses: &[Address]) -> Vec<
     parts
 }
 
-impl PoolIndex {
-    /// The tries whose CIDRs overlap a span, by address.
-    fn tries_overlapping(&self, span: AddressSpan) -> impl Iterator<Item = &CidrTrie> {
-        let before = self
-            .tries
-            .partition_point(|trie| address_number(trie.cidr().last()) < span.first);
-        let rest = self.tries.get(before..).unwrap_or_default().iter();
-        rest.take_while(move |trie| address_number(trie.cidr().first()) <= span.last)
-    }
+/// The tries whose CIDRs overlap a span, by address.
+fn tries_overlapping(index: &PoolIndex, span: AddressSpan) -> impl Iterator<Item = &CidrTrie> {
+    let before = index
+        .tries
+        .partition_point(|trie| address_number(trie.cidr().last()) < span.first);
+    let rest = index.tries.get(before..).unwrap_or_default().iter();
+    rest.take_while(move |trie| address_number(trie.cidr().first()) <= span.last)
+}
 
-    /// The lowest block in a free block of a wanted size.
-    fn find_first_fit(
-        &self,
-        nodes: &TrieNodeStore,
-        search: BlockSearchCriteria<'_>,
-        wanted: Wanted,
-    ) -> Option<Prefix> {
-        search.spans.iter().find_map(|span| {
-            self.tries_overlapping(*span)
-                .find_map(|trie| trie.find_free_block(nodes, search.length, wanted, *span))
-        })
-    }
+/// The lowest block in a free block of a wanted size.
+fn find_first_fit(
+    index: &PoolIndex,
+    nodes: &TrieNodeStore,
+    search: BlockSearchCriteria<'_>,
+    wanted: Wanted,
+) -> Option<Prefix> {
+    search.spans.iter().find_map(|span| {
+        tries_overlapping(index, *span)
+            .find_map(|trie| trie.find_free_block(nodes, search.length, wanted, *span))
+    })
+}
 
-    /// The lowest block in the smallest free block that fits.
-    fn find_best_fit(
-        &self,
-        nodes: &TrieNodeStore,
-        search: BlockSearchCriteria<'_>,
-    ) -> Option<Prefix> {
-        let holes = search.spans.iter().flat_map(|span| {
-            self.tries_overlapping(*span)
-                .filter_map(|trie| trie.best_fit_length(nodes, search.length, *span))
-        });
-        let tightest = holes.max()?;
-        self.find_first_fit(nodes, search, Wanted::Exactly(tightest))
-    }
+/// The lowest block in the smallest free block that fits.
+fn find_best_fit(
+    index: &PoolIndex,
+    nodes: &TrieNodeStore,
+    search: BlockSearchCriteria<'_>,
+) -> Option<Prefix> {
+    let holes = search.spans.iter().flat_map(|span| {
+        tries_overlapping(index, *span)
+            .filter_map(|trie| trie.best_fit_length(nodes, search.length, *span))
+    });
+    let tightest = holes.max()?;
+    find_first_fit(index, nodes, search, Wanted::Exactly(tightest))
+}
 
-    /// The lowest block in the largest free block. Successive blocks thus halve the gaps between the earlier ones, as
-    /// in the leftmost method of RFC 3531.
-    fn find_in_largest_free_block(
-        &self,
-        nodes: &TrieNodeStore,
-        search: BlockSearchCriteria<'_>,
-    ) -> Option<Prefix> {
-        (self.largest_free_length()?..=search.length)
-            .find_map(|hole| self.find_first_fit(nodes, search, Wanted::Exactly(hole)))
-    }
+/// The lowest block in the largest free block. Successive blocks thus halve the gaps between the earlier ones, as
+/// in the leftmost method of RFC 3531.
+fn find_in_largest_free_block(
+    index: &PoolIndex,
+    nodes: &TrieNodeStore,
+    search: BlockSearchCriteria<'_>,
+) -> Option<Prefix> {
+    (index.largest_free_length()?..=search.length)
+        .find_map(|hole| find_first_fit(index, nodes, search, Wanted::Exactly(hole)))
+}
 
-    /// The lowest block after the cursor, or else the lowest overall.
-    fn find_next_fit(
-        &self,
-        nodes: &TrieNodeStore,
-        search: BlockSearchCriteria<'_>,
-        cursor: Option<u128>,
-    ) -> Option<Prefix> {
-        let wanted = Wanted::UpTo(search.length);
-        let behind = cursor.and_then(|cursor| cursor.checked_add(1));
-        let found = behind.and_then(|behind| {
-            let spans: Vec<AddressSpan> = search
-                .spans
-                .iter()
-                .filter(|span| behind <= span.last)
-                .map(|span| AddressSpan {
-                    first: span.first.max(behind),
-                    last: span.last,
-                })
-                .collect();
-            let search = BlockSearchCriteria {
-                spans: &spans,
-                ..search
-            };
-            self.find_first_fit(nodes, search, wanted)
-        });
-        found.or_else(|| self.find_first_fit(nodes, search, wanted))
-    }
-
-    /// The lowest block in the least utilized CIDR that has one.
-    fn find_in_least_utilized_cidr(
-        &self,
-        nodes: &TrieNodeStore,
-        search: BlockSearchCriteria<'_>,
-    ) -> Option<Prefix> {
-        let indexes = self
-            .by_utilization
+/// The lowest block after the cursor, or else the lowest overall.
+fn find_next_fit(
+    index: &PoolIndex,
+    nodes: &TrieNodeStore,
+    search: BlockSearchCriteria<'_>,
+    cursor: Option<u128>,
+) -> Option<Prefix> {
+    let wanted = Wanted::UpTo(search.length);
+    let behind = cursor.and_then(|cursor| cursor.checked_add(1));
+    let found = behind.and_then(|behind| {
+        let spans: Vec<AddressSpan> = search
+            .spans
             .iter()
-            .flat_map(CidrsByUtilization::least_utilized_first);
-        let mut tries = indexes.filter_map(|index| self.tries.get(index));
-        tries.find_map(|trie| {
-            search.spans.iter().find_map(|span| {
-                trie.find_free_block(nodes, search.length, Wanted::UpTo(search.length), *span)
+            .filter(|span| behind <= span.last)
+            .map(|span| AddressSpan {
+                first: span.first.max(behind),
+                last: span.last,
             })
+            .collect();
+        let search = BlockSearchCriteria {
+            spans: &spans,
+            ..search
+        };
+        find_first_fit(index, nodes, search, wanted)
+    });
+    found.or_else(|| find_first_fit(index, nodes, search, wanted))
+}
+
+/// The lowest block in the least utilized CIDR that has one.
+fn find_in_least_utilized_cidr(
+    index: &PoolIndex,
+    nodes: &TrieNodeStore,
+    search: BlockSearchCriteria<'_>,
+) -> Option<Prefix> {
+    let positions = index
+        .by_utilization
+        .iter()
+        .flat_map(CidrsByUtilization::least_utilized_first);
+    let mut tries = positions.filter_map(|position| index.tries.get(position));
+    tries.find_map(|trie| {
+        search.spans.iter().find_map(|span| {
+            trie.find_free_block(nodes, search.length, Wanted::UpTo(search.length), *span)
         })
-    }
+    })
 }

@@ -343,6 +343,16 @@ pub(super) fn is_former_gateway_exclusion(exclusion: &Exclusion) -> bool {
     exclusion.first == exclusion.last && legacy::former_use(exclusion) == Some(FormerUse::Gateway)
 }
 
+/// Whether an exclusion records the network, broadcast or anycast address of a former subnet.
+pub(super) fn is_former_end_exclusion(exclusion: &Exclusion) -> bool {
+    matches!(
+        exclusion.kind,
+        ExclusionKind::Former(
+            FormerUse::NetworkAddress | FormerUse::BroadcastAddress | FormerUse::AnycastAddress
+        )
+    )
+}
+
 /// Whether an exclusion records a former gateway that lies outside the blocks.
 pub(super) fn excludes_outside_former_gateway(exclusion: &Exclusion, blocks: &[PoolBlock]) -> bool {
     is_former_gateway_exclusion(exclusion)

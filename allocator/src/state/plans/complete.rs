@@ -22,10 +22,10 @@ use crate::state::pools::closing::{PoolCreationOrigin, new_pool_closed_state};
 use crate::state::pools::fields;
 use crate::state::pools::fields::{POOL_DEPTH_MAX, PrefixLengthBounds, ResolvedPoolFields};
 use crate::state::pools::former::{exclusion_kind_to_store, former_address_exclusion};
+use crate::state::pools::former_ends::keep_former_subnet_ends;
 use crate::state::pools::gateways::carry_over_former_gateways;
 use crate::state::pools::next_hops::{carry_over_former_next_hops, next_hops_of_routes};
 use crate::state::pools::reserved::validate_blocks_to_reserve;
-use crate::state::pools::skipped::exclude_former_subnet_ends;
 use crate::state::store::Store;
 use crate::state::validation::{count_limit_check, plan_blocked_rejection};
 use crate::state::views::effective_network_config;
@@ -134,7 +134,7 @@ pub(super) fn pool_record_from_draft(
         .filter(|_| fields.bounds.default == Some(family.bits()));
     fields.next_hops = next_hops_of_routes(store, routes.as_deref());
     if draft.is_reshaped {
-        complete_reshaped_spec(store, draft, &mut spec, &fields)?;
+        complete_reshaped_spec(store, id, draft, &mut spec, &fields)?;
     } else {
         carry_over_former_next_hops(store, id, &mut spec, &fields)?;
     }
@@ -176,13 +176,14 @@ pub(super) fn pool_record_from_draft(
 /// broadcast addresses of the pool's sources.
 fn complete_reshaped_spec(
     store: &Store,
+    id: PoolId,
     draft: &PoolDraft,
     spec: &mut PoolSpec,
     fields: &ResolvedPoolFields,
 ) -> Result<(), Rejection> {
     let former = former_address_exclusions(store, draft, spec, fields);
     spec.exclude.extend(former);
-    exclude_former_subnet_ends(store, &draft.sources, spec, &fields.blocks);
+    keep_former_subnet_ends(store, id, &draft.sources, draft.parent, spec, fields);
     for source in draft
         .sources
         .iter()

@@ -14,7 +14,9 @@ use crate::legacy;
 use crate::record::{AllocationId, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::find::tenant_name;
-use crate::state::layout::{is_former_gateway_exclusion, shortest_prefix_length};
+use crate::state::layout::{
+    is_former_end_exclusion, is_former_gateway_exclusion, shortest_prefix_length,
+};
 use crate::state::pools::fields::validate_pool_fields;
 use crate::state::pools::taken_from::names_of_hosts_in;
 use crate::state::store::Store;
@@ -57,7 +59,7 @@ pub(super) fn draft_claims_into_inserted_pool(
     if store.is_rule_active(VersionedRule::MarksAreTyped) {
         draft.spec.taken_from = names_of_hosts_in(&parent.spec, cidrs);
     }
-    let exclude = exclusions_outside(parent, cidrs);
+    let exclude = exclusions_outside(store, parent, cidrs);
     if exclude != parent.spec.exclude || parent.leased_ranges().next().is_some() {
         let mut draft = unchanged_pool_draft(store, parent_id);
         draft.spec.exclude = exclude;
@@ -148,15 +150,19 @@ fn spec_with_parent_settings(own: &PoolSpec, parent: &PoolSpec, cidrs: &[Prefix]
 }
 
 /// Returns the exclusions that a pool keeps when a child takes over `cidrs`: their parts outside those CIDRs. The
-/// exclusion of a former gateway stays whole, because the pool's other hosts may still use that gateway.
-fn exclusions_outside(pool: &Pool, cidrs: &[Prefix]) -> Vec<Exclusion> {
+/// exclusion of a former gateway or subnet end stays, because the pool's other hosts may still depend on it after the
+/// child is deleted.
+fn exclusions_outside(store: &Store, pool: &Pool, cidrs: &[Prefix]) -> Vec<Exclusion> {
+    let keeps_ends = store.is_rule_active(VersionedRule::ChangedSubnetsKeepTheirEnds);
     let rest = pool.blocks.iter().flat_map(|whole| {
         let parts = subtract_blocks(whole.cidr, cidrs).into_iter();
         parts.map(move |cidr| PoolBlock { cidr, ..*whole })
     });
     let rest: Vec<PoolBlock> = rest.collect();
     let kept = pool.spec.exclude.iter().flat_map(|exclusion| {
-        if is_former_gateway_exclusion(exclusion) {
+        if is_former_gateway_exclusion(exclusion)
+            || (keeps_ends && is_former_end_exclusion(exclusion))
+        {
             return Vec::from([exclusion.clone()]);
         }
         clip_exclusions_to_blocks(core::slice::from_ref(exclusion), &rest)

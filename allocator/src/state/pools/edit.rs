@@ -36,6 +36,7 @@ use super::delete::first_holders_in_cidrs;
 use super::dhcp::{check_dhcp_ranges_avoid_children, former_ranges_after_edit};
 use super::fields::{PrefixLengthBounds, ResolvedPoolFields};
 use super::former::{former_address_exclusion, resolve_former_addresses};
+use super::former_ends::keep_former_subnet_ends;
 use super::former_expiry::former_gateways_expire;
 use super::gateway_holders::check_derived_gateways;
 use super::gateway_reservations::{check_gateway_reservation_access, sync_gateway_reservations};
@@ -44,7 +45,7 @@ use super::legacy_guards::check_edit_keeps_gateways;
 use super::network_config::check_network_config;
 use super::next_hops::{effective_next_hops, pass_on_next_hops};
 use super::reserved::{reserve_block, unallocated_parts_to_reserve, validate_blocks_to_reserve};
-use super::skipped::{exclude_former_subnet_ends, refresh_exhaustion_below};
+use super::skipped::refresh_exhaustion_below;
 use super::vlans::resolve_edited_vlan;
 use super::{aliases, dhcp, fields, former, gateways};
 
@@ -211,7 +212,7 @@ fn keep_former_addresses(
         if !former.is_imported {
             let left_out = gateways::omitted_automatic_exclusions(pool, spec, fields);
             spec.exclude.extend(left_out);
-            exclude_former_subnet_ends(store, &[id], spec, &fields.blocks);
+            keep_former_subnet_ends(store, id, &[id], pool.parent_id(), spec, fields);
         }
     }
     let used = current_and_former_gateways(pool)

@@ -13,6 +13,7 @@ pub(super) mod difference;
 pub(super) mod edit;
 pub(super) mod fields;
 pub(super) mod former;
+pub(super) mod former_ends;
 pub(super) mod former_expiry;
 pub(super) mod gateway_holders;
 pub(super) mod gateway_reservations;

@@ -52,11 +52,119 @@ fn a_widened_subnet_keeps_its_former_broadcast_address() {
     }
 }
 
+/// Checks that 10.1.0.7 is free after the script in state version 7, and is a former address of `pool` in later versions.
+#[track_caller]
+fn check_broadcast_address_is_kept(pool: &str, script: &str) {
+    check_from_version(7, &format!("{script}\nlookup 10.1.0.7 => 404"));
+    check(&format!(
+        "{script}
+        lookup 10.1.0.7 => former broadcast address
+        claim new {{'pool':'{pool}','cidr':'10.1.0.7'}} => 409
+        edit {pool} {{'reclaim':['10.1.0.7']}}
+        edit {pool} {{'description':'later'}}
+        claim new {{'pool':'{pool}','cidr':'10.1.0.7'}}"
+    ));
+}
+
+const SUBNET_WITH_HOST: &str =
+    "pool p {'cidrs':['10.1.0.0/29'],'gateway':'first'}\nclaim a {'pool':'p'}";
+
+#[test]
+fn a_subnet_whose_hosts_are_all_in_a_descendant_keeps_its_broadcast_address() {
+    for widening in [
+        "resize p {'prefixLength':28}",
+        "edit p {'subnet':'10.1.0.0/28'}",
+        "insert grandchild {'parent':'child','cidrs':['10.1.0.2/31']}\nresize p {'prefixLength':28}",
+        "edit child {'subnet':'10.1.0.0/28'}\nresize p {'prefixLength':28}",
+    ] {
+        check_broadcast_address_is_kept(
+            "p",
+            &format!(
+                "{SUBNET_WITH_HOST}
+                insert child {{'parent':'p','cidrs':['10.1.0.0/30']}}
+                {widening}"
+            ),
+        );
+    }
+}
+
+#[test]
+fn a_former_broadcast_address_is_reserved_when_its_holder_goes() {
+    for (holder, removal) in [
+        (
+            "pool last {'parent':'p','cidr':'10.1.0.4/30'}",
+            "delete last",
+        ),
+        ("claim last {'pool':'p','cidr':'10.1.0.7'}", "release last"),
+    ] {
+        check_broadcast_address_is_kept(
+            "p",
+            &format!("{SUBNET_WITH_HOST}\n{holder}\nresize p {{'prefixLength':28}}\n{removal}"),
+        );
+    }
+}
+
+#[test]
+fn a_former_broadcast_address_outlasts_an_inserted_pool() {
+    check_broadcast_address_is_kept(
+        "p",
+        &format!(
+            "{SUBNET_WITH_HOST}
+            resize p {{'prefixLength':28}}
+            claim b {{'pool':'p','cidr':'10.1.0.5'}}
+            insert child {{'parent':'p','cidrs':['10.1.0.4/30']}}
+            release b
+            delete child"
+        ),
+    );
+}
+
+#[test]
+fn an_inserted_pool_repeats_the_former_broadcast_address_of_its_parent() {
+    check_broadcast_address_is_kept(
+        "middle",
+        "pool p {'cidrs':['10.1.0.0/29'],'gateway':'first'}
+        claim a {'pool':'p'}
+        pool last {'parent':'p','cidr':'10.1.0.6/31'}
+        resize p {'prefixLength':28}
+        insert middle {'parent':'p','cidrs':['10.1.0.6/31']}
+        delete last",
+    );
+}
+
+#[test]
+fn a_routed_part_without_hosts_keeps_the_broadcast_address_of_its_sibling() {
+    check_broadcast_address_is_kept(
+        "p-2",
+        &format!(
+            "{SUBNET_WITH_HOST}
+            split p {{'prefixLength':30,'routed':true}}
+            edit p-2 {{'gateway':'off'}}"
+        ),
+    );
+}
+
+#[test]
+fn a_pool_that_loses_its_gateway_keeps_the_broadcast_address_of_its_hosts() {
+    check_broadcast_address_is_kept(
+        "p",
+        "pool p {'cidrs':['10.1.0.0/29']}
+        pool last {'parent':'p','cidr':'10.1.0.4/30','gateway':'first'}
+        claim a {'pool':'last'}
+        merge p {'pools':['last']}",
+    );
+    check_broadcast_address_is_kept(
+        "p",
+        &format!("{SUBNET_WITH_HOST}\nedit p {{'gateway':'off'}}"),
+    );
+}
+
 #[test]
 fn a_widened_site_or_pool_of_all_addresses_keeps_nothing() {
     check(
         "pool site {'cidrs':['10.0.0.0/16'],'gateway':'first'}
         pool first {'parent':'site','prefixLength':24}
+        claim host {'pool':'first'}
         resize site {'prefixLength':15}
         pool last {'parent':'site','cidr':'10.0.255.0/24'}
         edit lan {'allAddresses':true}

@@ -65,7 +65,7 @@ impl GatewayChecker {
                 let pool = claim
                     .as_ref()
                     .and_then(pool_of)
-                    .filter(|pool| !may_free_former_gateways(command, answer, pool));
+                    .filter(|pool| !may_free_former_addresses(command, answer, pool));
                 if let Some(pool) = pool {
                     gateways.extend(told.iter().map(|it| gateway_key(pool, *it)));
                 }
@@ -124,8 +124,12 @@ fn gateway_key(pool: &PoolView, address: Address) -> GatewayKey {
     (pool.spec.tenant.clone(), pool.space.clone(), address)
 }
 
-/// Whether an operator has set the pool's exclusions or reclaimed a reservation, and so may have freed its former gateways.
-fn may_free_former_gateways(command: &Command, answer: &Answer, pool: &PoolView) -> bool {
+/// Whether an operator has set the pool's exclusions or reclaimed a reservation, and so may have freed its former addresses.
+pub(super) fn may_free_former_addresses(
+    command: &Command,
+    answer: &Answer,
+    pool: &PoolView,
+) -> bool {
     if let Ok(Outcome::AllocationReclaimed(freed)) = &answer.result {
         return freed.reserved_as.is_some()
             && (&freed.tenant, &freed.pool) == (&pool.spec.tenant, &pool.spec.name);
@@ -141,7 +145,10 @@ fn may_free_former_gateways(command: &Command, answer: &Answer, pool: &PoolView)
 }
 
 /// The claims of single addresses that a command has created or moved. An import records a host that exists.
-fn new_single_address_claims<'a>(command: &Command, answer: &'a Answer) -> Vec<&'a ClaimView> {
+pub(super) fn new_single_address_claims<'a>(
+    command: &Command,
+    answer: &'a Answer,
+) -> Vec<&'a ClaimView> {
     let outcomes: Vec<(bool, &Outcome)> = match (command, &answer.result) {
         (Command::ClaimCreate(spec), Ok(outcome)) => vec![(spec.exported.is_some(), outcome)],
         (Command::ClaimMove(request), Ok(Outcome::ClaimEdited(claim))) => {

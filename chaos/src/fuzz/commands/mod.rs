@@ -2,7 +2,7 @@
 //!
 //! After each command the replicas must agree with each other and with a dry run, and the state must pass `verify`,
 //! including the derived status of its pools. No gateway that a client was told may be free, and nor may an address that
-//! a DHCP client may lease.
+//! a DHCP client may lease. No pool may choose the network or broadcast address of a live host's subnet.
 //!
 //! The simulation draws single commands from the same generator.
 
@@ -17,6 +17,7 @@ mod request;
 mod requests;
 mod single;
 mod slice_writes;
+mod subnet_end_checker;
 mod user_text;
 mod vlans;
 
@@ -40,6 +41,7 @@ pub(crate) use requests::REPORTER;
 pub use requests::{GUEST_TENANT, OWNER_TENANT};
 pub(crate) use single::{COMMANDS_PER_HISTORY, is_known_to};
 pub use single::{random_command, setup_commands};
+use subnet_end_checker::SubnetEndChecker;
 pub use user_text::check_user_text_decides_nothing;
 
 /// The last state version whose records an activation converts.
@@ -61,7 +63,7 @@ pub struct CommandHistory {
     pub requests: Vec<TenantRequest>,
     /// The names of the variants of the accepted commands.
     pub commands: BTreeSet<String>,
-    /// The first violation of the promises about gateways and DHCP ranges.
+    /// The first violation of the promises about gateways, subnet ends, DHCP ranges and VLANs.
     pub violation: Option<String>,
 }
 
@@ -89,7 +91,7 @@ pub fn history_from_seed(seed: u64, options: CommandHistoryOptions) -> CommandHi
 fn run_command_history(input: &[u8], options: CommandHistoryOptions) -> CommandHistory {
     let mut choices = FuzzChoices::new(input);
     let (mut replicas, mut history) = (StateMachinePair::default(), CommandHistory::default());
-    let mut checker = GatewayChecker::default();
+    let (mut gateways, mut subnet_ends) = (GatewayChecker::default(), SubnetEndChecker::default());
     // Some histories begin in an older version, so that the activations find pools.
     let is_upgraded = !options.is_for_export && choices.one_in(4);
     let first = options.version.min(if is_upgraded {
@@ -150,8 +152,9 @@ fn run_command_history(input: &[u8], options: CommandHistoryOptions) -> CommandH
         if let Err(failure) = state.verify_with_pool_statuses() {
             history.violation = Some(failure.to_string());
         } else if state.version() == options.version {
-            history.violation = checker
+            history.violation = gateways
                 .check(state, &command, &answer)
+                .and_then(|()| subnet_ends.check(state, &command, &answer))
                 .and_then(|()| before.check_change(&command, state))
                 .err();
         }

@@ -224,7 +224,7 @@ impl Listing {
 }
 
 /// The pool's ranges, and the former ones whose time has not passed.
-fn leased_ranges(pool: &PoolView, wall_ms: u64) -> impl Iterator<Item = Range> {
+pub(super) fn leased_ranges(pool: &PoolView, wall_ms: u64) -> impl Iterator<Item = Range> {
     let former = pool.former_addresses.iter().flatten().filter(move |it| {
         it.was == FormerUse::DhcpRange && it.reclaim_at_ms.is_none_or(|end| end > wall_ms)
     });

@@ -1,0 +1,187 @@
+//! Keeps the ends of a changed subnet (its network and broadcast addresses, or its anycast address) from new hosts.
+//!
+//! A host keeps the mask that it was told, so it cannot reach another host at an end of that subnet. The rule is:
+//! **if an edit or a change of the plan would let a pool choose an end of a subnet that is in use, the pool reserves
+//! that end as a former address.** Nothing is stored for each claim, so [`is_subnet_in_use`] decides from the pools.
+//!
+//! There are three exceptions. A pool with `allAddresses` reserves nothing. An end that was not protected before, as in
+//! a pool with neither a gateway nor `usableOnly`, is not protected afterwards. And a pool does not remember an end
+//! that lies outside its CIDRs.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::record::{Pool, PoolBlock, PoolId};
+use crate::rules::VersionedRule;
+use crate::state::layout::{
+    DefaultClaimMode, default_claim_mode, is_former_end_exclusion, unusable_addresses,
+};
+use crate::state::store::Store;
+use crate::state::store::index::gateways::pool_and_ancestors;
+use crate::types::{Address, Exclusion, PoolSpec, Prefix, Range};
+
+use super::fields::ResolvedPoolFields;
+use super::former::former_address_exclusion;
+use super::gateways::has_hosts;
+use super::skipped::exclude_widened_subnet_ends;
+
+/// Adds the former ends that a changed pool must reserve to its exclusions. `spec`, `fields` and `parent` describe the
+/// pool `id` after the change, and `sources` are the existing pools whose addresses it gets.
+///
+/// An end is excluded even if a claim or a child pool holds it, so that the pool reserves it when that holder goes.
+pub(crate) fn keep_former_subnet_ends(
+    store: &Store,
+    id: PoolId,
+    sources: &[PoolId],
+    parent: Option<PoolId>,
+    spec: &mut PoolSpec,
+    fields: &ResolvedPoolFields,
+) {
+    if !store.is_rule_active(VersionedRule::ChangedSubnetsKeepTheirEnds) {
+        return exclude_widened_subnet_ends(store, sources, spec, &fields.blocks);
+    }
+    if spec.all_addresses {
+        return;
+    }
+    let changed = ChangedPool { spec, fields };
+    let source_pools = || sources.iter().map(|id| store.pool(*id));
+    // An exclusion cannot overlap a DHCP range, which keeps the address from claims anyway.
+    let is_leased = |address: Address| {
+        let single = Prefix::single(address);
+        source_pools().any(|source| source.leased_range_overlapping(single).is_some())
+    };
+    let mut former: BTreeMap<Address, Exclusion> = BTreeMap::new();
+    for (source_id, source) in sources.iter().zip(source_pools()) {
+        let changed_blocks = source.blocks.iter().filter(|old| {
+            changed.inherits_protection(source, old) && !changed.retains_subnet_of(old)
+        });
+        for old in changed_blocks {
+            // Skipping an end is not enough for a part of a split. The subnet's hosts may be in another part, so a later
+            // edit of this part would not find the subnet in use.
+            let is_part = !sources.contains(&id)
+                && fields
+                    .blocks
+                    .iter()
+                    .any(|new| new.subnet != old.subnet && old.subnet.contains(new.subnet));
+            let mut ends = unusable_addresses(old.subnet)
+                .filter(|(end, _)| changed.has_unreserved(*end) && !is_leased(*end))
+                .filter(|(end, _)| is_part || !changed.skips(*end))
+                .peekable();
+            if ends.peek().is_some() && is_subnet_in_use(store, *source_id, old, &fields.blocks) {
+                former.extend(
+                    ends.map(|(end, kind)| (end, former_address_exclusion(store, end, kind))),
+                );
+            }
+        }
+    }
+    // An ancestor's exclusion has no effect inside this pool, so the pool repeats it for an address that it gains.
+    for listed in former_ends_at_or_above(store, parent) {
+        let single = Prefix::single(listed.first);
+        let is_gained = source_pools().all(|source| source.block_containing(single).is_none());
+        if is_gained && changed.has_unreserved(listed.first) {
+            former.insert(listed.first, listed.clone());
+        }
+    }
+    spec.exclude.extend(former.into_values());
+}
+
+/// A pool as it will be after a change.
+struct ChangedPool<'a> {
+    spec: &'a PoolSpec,
+    fields: &'a ResolvedPoolFields,
+}
+
+impl ChangedPool<'_> {
+    /// Whether the address lies in the pool, and nothing reserves it there.
+    fn has_unreserved(&self, address: Address) -> bool {
+        let is_unreserved_in = |block: &PoolBlock| {
+            block.cidr.contains_address(address)
+                && block.gateway != Some(address)
+                && !(self.is_usable_only() && is_end_of(block.subnet, address))
+        };
+        let excludes = |exclusion: &Exclusion| exclusion.range().overlaps(Range::single(address));
+        self.fields.blocks.iter().any(is_unreserved_in) && !self.spec.exclude.iter().any(excludes)
+    }
+
+    /// Whether the pool does not choose the address, because it is an end of a subnet with a gateway.
+    fn skips(&self, address: Address) -> bool {
+        self.fields.blocks.iter().any(|block| {
+            block.cidr.contains_address(address)
+                && block.gateway.is_some()
+                && is_end_of(block.subnet, address)
+        })
+    }
+
+    /// Whether the source kept the ends of its block `old` from hosts, in a way that this pool must continue. Turning
+    /// off `usableOnly` is meant to free the ends.
+    fn inherits_protection(&self, source: &Pool, old: &PoolBlock) -> bool {
+        let was_usable_only = source.spec.usable_only && source.defaults_to_single_address();
+        (old.gateway.is_some() && !source.spec.all_addresses)
+            || (was_usable_only && self.is_usable_only())
+    }
+
+    /// Whether the pool still has the subnet of the block `old`, and still protects that subnet's ends. Such a subnet
+    /// has not changed, so a later edit does not reserve an end again that an operator has reclaimed.
+    fn retains_subnet_of(&self, old: &PoolBlock) -> bool {
+        let protects_ends = |new: &PoolBlock| new.gateway.is_some() || self.is_usable_only();
+        let mut successors = (self.fields.blocks.iter())
+            .filter(|new| new.cidr.overlaps(old.cidr))
+            .peekable();
+        successors.peek().is_some()
+            && successors.all(|new| new.subnet == old.subnet && protects_ends(new))
+    }
+
+    fn is_usable_only(&self) -> bool {
+        let (default, family) = (self.fields.bounds.default, self.fields.family);
+        default_claim_mode(self.spec.usable_only, default, family) == DefaultClaimMode::UsableOnly
+    }
+}
+
+/// Whether hosts may have been told the subnet of the block `old` of the pool `id`. That is not so for a site, which
+/// has a gateway rule only so that its child pools inherit it, and whose ends would block the first or last subnet.
+fn is_subnet_in_use(store: &Store, id: PoolId, old: &PoolBlock, new_blocks: &[PoolBlock]) -> bool {
+    let pool = store.pool(id);
+    // The hosts of a subnet that extends beyond the block may be in any pool.
+    let is_part_of_subnet = old.subnet != old.cidr;
+    // An empty subnet may have hosts that are not recorded yet.
+    let is_empty_and_widened = pool.defaults_to_single_address()
+        && store.pool_index(id).usage.children.is_empty()
+        && (new_blocks.iter())
+            .any(|new| new.subnet != old.subnet && new.subnet.contains(old.subnet));
+    let has_former_end_of_ancestor = || {
+        former_ends_at_or_above(store, pool.parent_id())
+            .any(|listed| is_end_of(old.subnet, listed.first))
+    };
+    has_hosts(store, id)
+        || is_part_of_subnet
+        || is_empty_and_widened
+        || has_former_end_of_ancestor()
+        || has_descendant_with_hosts_in(store, id, old.subnet)
+}
+
+/// Whether a descendant of the pool has hosts, and a subnet that is `subnet` or has been widened from it.
+fn has_descendant_with_hosts_in(store: &Store, id: PoolId, subnet: Prefix) -> bool {
+    let children = |id: PoolId| store.pool_index(id).usage.child_pools.keys().copied();
+    let mut open: Vec<PoolId> = children(id).collect();
+    while let Some(descendant) = open.pop() {
+        let mut blocks = store.pool(descendant).blocks.iter();
+        if blocks.any(|block| block.subnet.contains(subnet)) && has_hosts(store, descendant) {
+            return true;
+        }
+        open.extend(children(descendant));
+    }
+    false
+}
+
+/// The former ends that a pool and its ancestors list. There are none for a pool that a change has yet to create.
+fn former_ends_at_or_above(store: &Store, id: Option<PoolId>) -> impl Iterator<Item = &Exclusion> {
+    let pool = id.and_then(|id| store.tables().pools.get(id));
+    let lineage = (pool.into_iter()).flat_map(|pool| pool_and_ancestors(store.tables(), pool));
+    lineage
+        .flat_map(|pool| &pool.spec.exclude)
+        .filter(|exclusion| is_former_end_exclusion(exclusion))
+}
+
+fn is_end_of(subnet: Prefix, address: Address) -> bool {
+    unusable_addresses(subnet).any(|(end, _)| end == address)
+}

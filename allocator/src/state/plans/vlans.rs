@@ -7,10 +7,12 @@ use alloc::string::{String, ToString};
 
 use crate::record::{Pool, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::pools::vlan_label::write_vlan_id;
-use crate::state::pools::vlans::{
-    check_no_duplicates, new_vlan_duplicates, vlan_domain_of, vlan_of,
+use crate::state::pools::vlan_duplicates::{
+    check_no_duplicates, inherited_vlan_duplicates, new_vlan_duplicates,
 };
+use crate::state::pools::vlan_heirs::{PoolsAfterChange, WrittenPool};
+use crate::state::pools::vlan_label::write_vlan_id;
+use crate::state::pools::vlans::{vlan_domain_of, vlan_of};
 use crate::state::store::Store;
 use crate::state::store::index::gateways::pool_and_ancestors;
 use crate::state::store::index::vlans::{
@@ -102,13 +104,14 @@ pub(super) fn has_overridden_vlan_label(store: &Store, spec: &PoolSpec) -> bool 
         && spec.vlan_label().and_then(vlan_id_in_text) != spec.own_vlan()
 }
 
+/// Checks that a change of the plan gives no domain an ID twice, and that the caller's role may change domains.
 pub(super) fn plan_vlans_check(
     store: &Store,
     pool_limit: Option<&PoolLimit>,
     plan: &ValidatedPlan,
 ) -> Result<(), Rejection> {
     let lineage = |id| lineage_after_plan(store, plan, id);
-    let mut has_new_domain = false;
+    let (mut has_new_domain, mut has_new_id) = (false, false);
     for (id, draft) in &plan.draft.pools {
         if draft.spec.vlan != VlanSettings::default()
             && lineage(*id).any(|ancestor| ancestor.spec.tenant != draft.spec.tenant)
@@ -119,13 +122,25 @@ pub(super) fn plan_vlans_check(
             )));
         }
         let domain = effective_vlan_domain(lineage(*id));
-        let mut sources = draft.sources.iter().map(|source_id| store.pool(*source_id));
-        has_new_domain |= sources.any(|source| vlan_domain_of(store, source) != domain);
+        for source in draft.sources.iter().map(|source_id| store.pool(*source_id)) {
+            has_new_domain |= vlan_domain_of(store, source) != domain;
+            has_new_id |= vlan_of(store, source) != effective_vlan(lineage(*id));
+        }
     }
-    if !has_new_domain {
-        return Ok(());
+    if has_new_domain {
+        refuse_limited_role(pool_limit, PoolLimitCause::Vlans)?;
+        check_own_ids_after_plan(store, plan)?;
     }
-    refuse_limited_role(pool_limit, PoolLimitCause::Vlans)?;
+    if has_new_domain || has_new_id {
+        let after = pools_after_plan(store, plan);
+        check_no_duplicates(&inherited_vlan_duplicates(&after, |_| false))?;
+    }
+    Ok(())
+}
+
+/// Checks that no two pools with the same ID of their own come together in one domain.
+fn check_own_ids_after_plan(store: &Store, plan: &ValidatedPlan) -> Result<(), Rejection> {
+    let lineage = |id| lineage_after_plan(store, plan, id);
     let duplicates = new_vlan_duplicates(store, plan.draft.tenant, |vlan, id| {
         let Some(successors) = plan.draft.removed_pools.get(&id) else {
             return effective_vlan_domain(lineage(id));
@@ -137,6 +152,24 @@ pub(super) fn plan_vlans_check(
         effective_vlan_domain(lineage(kept)).filter(|_| gains_it)
     });
     check_no_duplicates(&duplicates)
+}
+
+fn pools_after_plan<'s>(store: &'s Store, plan: &'s ValidatedPlan) -> PoolsAfterChange<'s> {
+    let written = plan.draft.pools.iter().map(|(id, draft)| {
+        let vlan = effective_vlan(lineage_after_plan(store, plan, *id));
+        // A merged pool continues the VLAN of whichever pool had its ID.
+        let sources = draft.sources.iter().map(|source_id| store.pool(*source_id));
+        let before = sources.min_by_key(|source| vlan_of(store, source) != vlan);
+        let after = pool_after_plan(store, plan, *id);
+        (*id, WrittenPool { after, before })
+    });
+    PoolsAfterChange {
+        store,
+        tenant: plan.draft.tenant,
+        written: written.collect(),
+        removed: plan.draft.removed_pools.keys().copied().collect(),
+        is_first_domain: false,
+    }
 }
 
 fn lineage_after_plan<'a>(

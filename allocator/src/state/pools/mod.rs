@@ -27,5 +27,7 @@ pub(super) mod reserved;
 pub(super) mod skipped;
 pub(super) mod strategy;
 pub(super) mod taken_from;
+pub(super) mod vlan_duplicates;
+pub(super) mod vlan_heirs;
 pub(super) mod vlan_label;
 pub(super) mod vlans;

@@ -1,19 +1,19 @@
 //! Gives pools their VLAN IDs.
 //!
-//! 1. No write gives a pool an ID that another pool of its domain has, unless the request shares the ID, splits a pool,
-//!    imports a pool, or gives pools their first domain.
+//! 1. In a domain, two pools have one ID only if they inherit it from the same pool, or if a request shared it. A
+//!    split, an import and a pool's first domain also share the IDs that the pools have. From state version 8 on, this
+//!    includes an ID that is inherited from outside the domain (see [`super::vlan_heirs`]).
 //! 2. Rule 1 also holds for an ID in the label or parameter `vlan`, so a new domain adopts such IDs without a write.
 //! 3. The label and the parameter are not checked if a pool has neither the field `vlan` nor a domain. Neither exists
 //!    before state version 7.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::iter;
 
-use crate::record::{Pool, PoolId, TenantId};
+use crate::record::{Pool, PoolId};
 use crate::state::find::{pool_find, pool_find_or_reject};
 use crate::state::recovery::is_recovering;
 use crate::state::store::Store;
@@ -22,15 +22,18 @@ use crate::state::store::index::vlans::{
     effective_vlan, effective_vlan_domain, effective_vlan_ranges,
 };
 use crate::state::store::pool_limit::{PoolLimit, is_within_pool_limit, refuse_limited_role};
-use crate::state::validation::{
-    check_label_counts, invalid_field_rejection, plan_blocked_rejection,
-};
+use crate::state::validation::{check_label_counts, invalid_field_rejection};
 use crate::types::{
     Name, PoolChange, PoolLimitCause, PoolSpec, Rejection, VlanChoice, VlanRange, VlanSettings,
 };
 
 use super::closing::{PoolCreationOrigin, check_pool_open};
+use super::vlan_duplicates::{check_no_duplicates, inherited_vlan_duplicates, new_vlan_duplicates};
+use super::vlan_heirs::{HeirConflict, PoolsAfterChange, VlanUser, WrittenPool};
 use super::vlan_label::{Stated, StatedVlan, keep_vlan_label, write_vlan_id};
+
+/// Stands for the ID of a pool that is being created.
+const NEW_POOL_ID: PoolId = PoolId::MAX;
 
 /// The creation or edit of one pool.
 struct PoolWrite<'s> {
@@ -43,14 +46,6 @@ struct PoolWrite<'s> {
     stated: StatedVlan<'s>,
     /// Whether the request only records what a pool had before an import or recovery, or what its class gives it.
     is_copy: bool,
-}
-
-/// Two pools that a change would bring into one domain with the same ID.
-pub(crate) struct VlanDuplicate<'s> {
-    vlan: u16,
-    domain: &'s Name,
-    arriving: &'s Name,
-    other: &'s Name,
 }
 
 pub(super) fn resolve_new_pool_vlan(
@@ -71,6 +66,7 @@ pub(super) fn resolve_new_pool_vlan(
             || spec.carved_for.is_some(),
     };
     write.resolve(&mut spec)?;
+    write.check_heirs(&spec)?;
     pool.spec = Arc::new(spec);
     Ok(())
 }
@@ -98,12 +94,11 @@ pub(super) fn resolve_edited_vlan(
         is_copy: before.is_closed() && !matches!(stated.field, Stated::Set(_)),
     };
     write.resolve(spec)?;
+    write.check_heirs(spec)?;
     if vlan_domain_of(store, before).is_none_or(|domain| Some(domain) == write.domain_of(pool)) {
         return Ok(());
     }
-    let is_checked = write.is_shared()
-        || matches!(stated.field, Stated::Set(VlanChoice::SameAs(_)))
-        || spec.own_vlan() != before.spec.own_vlan();
+    let is_checked = write.is_own_id_checked(spec);
     let duplicates = new_vlan_duplicates(store, pool.tenant, |_, holder| {
         write
             .domain_of(write.pool_after(holder))
@@ -137,37 +132,6 @@ pub(super) fn normalize_repeated_vlan(store: &Store, pool: &Pool, asked: &mut Po
     }
 }
 
-/// The duplicates that would arise if each pool with an ID had the domain that `domain_after` gives it.
-pub(crate) fn new_vlan_duplicates<'s>(
-    store: &'s Store,
-    tenant: TenantId,
-    domain_after: impl Fn(u16, PoolId) -> Option<&'s Name>,
-) -> Vec<VlanDuplicate<'s>> {
-    let (mut first_holders, mut duplicates) = (BTreeMap::new(), Vec::new());
-    for (vlan, id) in store.index().vlans.of_tenant(tenant) {
-        let Some(domain) = domain_after(vlan, id) else {
-            continue;
-        };
-        let pool = store.pool(id);
-        let (name, from) = (&pool.spec.name, vlan_domain_of(store, pool));
-        let (first, first_from) = *first_holders.entry((vlan, domain)).or_insert((name, from));
-        if from != first_from {
-            let (arriving, other) = if from == Some(domain) {
-                (first, name)
-            } else {
-                (name, first)
-            };
-            duplicates.push(VlanDuplicate {
-                vlan,
-                domain,
-                arriving,
-                other,
-            });
-        }
-    }
-    duplicates
-}
-
 pub(crate) fn vlan_of(store: &Store, pool: &Pool) -> Option<u16> {
     effective_vlan(pool_and_ancestors(store.tables(), pool))
 }
@@ -190,6 +154,51 @@ impl<'s> PoolWrite<'s> {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Checks the IDs that domains inherit after the write, whose resolved specification is `spec`.
+    fn check_heirs(&self, spec: &PoolSpec) -> Result<(), Rejection> {
+        let is_vlan_unchanged = self.before().is_some_and(|before| {
+            (before.vlan_text(), &before.vlan.domain) == (spec.vlan_text(), &spec.vlan.domain)
+        });
+        if self.is_copy || is_vlan_unchanged || (self.id.is_none() && spec.vlan.domain.is_none()) {
+            return Ok(());
+        }
+        let resolved = Pool {
+            spec: Arc::new(spec.clone()),
+            ..self.pool.clone()
+        };
+        let (after, id) = (self.pools_with_written(&resolved), self.written_id());
+        // A new pool has no descendants, so it can only conflict as an heir itself.
+        if self.id.is_none() && after.as_heir(id).is_none() {
+            return Ok(());
+        }
+        let is_allowed = |conflict: &HeirConflict<'_>| {
+            let is_source = [conflict.heir.source, conflict.other.source].contains(&id);
+            (conflict.other.pool == id
+                && conflict.other.source == id
+                && self.is_own_id_checked(spec))
+                || (is_source && self.is_shared_in(conflict.heir.domain))
+        };
+        check_no_duplicates(&inherited_vlan_duplicates(&after, is_allowed))
+    }
+
+    /// Whether the request shares the pool's own ID, or `resolve` has checked that ID in the pool's new domain.
+    fn is_own_id_checked(&self, spec: &PoolSpec) -> bool {
+        self.is_shared()
+            || matches!(self.stated.field, Stated::Set(VlanChoice::SameAs(_)))
+            || spec.own_vlan() != self.before().and_then(PoolSpec::own_vlan)
+    }
+
+    /// Whether the request asks to share the pool's ID with the pools of a domain that inherits it. A role that is
+    /// limited to pools cannot ask for that, because the domain may have pools outside its limit.
+    fn is_shared_in(&self, domain: &Name) -> bool {
+        let is_asked = match self.stated.field {
+            Stated::Set(VlanChoice::SameAs(name)) => pool_find(self.store, self.pool.tenant, name)
+                .is_some_and(|other| self.domain_of(self.pool_after(other)) == Some(domain)),
+            _ => self.is_shared(),
+        };
+        is_asked && self.pool_limit.is_none()
     }
 
     /// The VLAN ID to write, or `None` if the request sets no ID. Also applies the request's removals to `spec`.
@@ -275,7 +284,9 @@ impl<'s> PoolWrite<'s> {
             .try_for_each(check_pool_open)?;
         }
         let ranges = ranges_or_all(self.lineage(self.pool));
-        let free = ids_in(ranges).find(|id| self.other_holders(*id).next().is_none());
+        let inherited: BTreeSet<u16> = self.other_heirs().map(|heir| heir.vlan).collect();
+        let free = ids_in(ranges)
+            .find(|id| !inherited.contains(id) && self.other_sources(*id).next().is_none());
         free.ok_or_else(|| Rejection::VlansExhausted {
             domain: domain.clone(),
             ranges: ranges.to_vec(),
@@ -373,8 +384,27 @@ impl<'s> PoolWrite<'s> {
         self.is_copy || matches!(self.stated.field, Stated::Set(VlanChoice::Shared(_)))
     }
 
-    /// The other pools of the domain that have this VLAN ID.
+    /// The other pools that give the domain this VLAN ID, as their own or as heirs.
     fn other_holders(&self, vlan: u16) -> impl Iterator<Item = PoolId> {
+        let heirs = self.other_heirs().filter(move |heir| heir.vlan == vlan);
+        self.other_sources(vlan).chain(heirs.map(|heir| heir.pool))
+    }
+
+    /// The heirs of the domain that keep their ID when this pool sets one.
+    fn other_heirs(&self) -> impl Iterator<Item = VlanUser<'s>> {
+        let after = self.pools_with_written(self.pool);
+        let heirs = self
+            .domain_of(self.pool)
+            .map(|domain| after.heirs_setting(domain));
+        heirs.into_iter().flatten().filter(|heir| {
+            let ids = iter::successors(Some(heir.pool), |id| self.pool_after(*id).parent_id());
+            let mut below_source = ids.take_while(|id| *id != heir.source);
+            self.id != Some(heir.source) && below_source.all(|id| Some(id) != self.id)
+        })
+    }
+
+    /// The other pools of the domain that have this VLAN ID as their own.
+    fn other_sources(&self, vlan: u16) -> impl Iterator<Item = PoolId> {
         self.domain_of(self.pool)
             .into_iter()
             .flat_map(move |domain| {
@@ -384,6 +414,25 @@ impl<'s> PoolWrite<'s> {
                         && self.domain_of(self.pool_after(*holder)) == Some(domain)
                 })
             })
+    }
+
+    /// The tenant's pools, with `after` as the record of the written pool.
+    fn pools_with_written<'a>(&self, after: &'a Pool) -> PoolsAfterChange<'a>
+    where
+        's: 'a,
+    {
+        let before = self.id.map(|id| self.store.pool(id));
+        PoolsAfterChange {
+            store: self.store,
+            tenant: after.tenant,
+            written: BTreeMap::from([(self.written_id(), WrittenPool { after, before })]),
+            removed: BTreeSet::new(),
+            is_first_domain: before.is_some_and(|pool| vlan_domain_of(self.store, pool).is_none()),
+        }
+    }
+
+    fn written_id(&self) -> PoolId {
+        self.id.unwrap_or(NEW_POOL_ID)
     }
 
     fn before(&self) -> Option<&'s PoolSpec> {
@@ -407,28 +456,6 @@ impl<'s> PoolWrite<'s> {
     fn domain_of(&self, pool: &'s Pool) -> Option<&'s Name> {
         effective_vlan_domain(self.lineage(pool))
     }
-}
-
-pub(crate) fn check_no_duplicates(duplicates: &[VlanDuplicate<'_>]) -> Result<(), Rejection> {
-    const SHOWN_MAX: usize = 16;
-    let Some(first) = duplicates.first() else {
-        return Ok(());
-    };
-    let shown = duplicates.iter().take(SHOWN_MAX);
-    let mut pairs: Vec<String> = shown
-        .map(|duplicate| {
-            format!(
-                "{} ({} and {})",
-                duplicate.vlan, duplicate.arriving, duplicate.other
-            )
-        })
-        .collect();
-    pairs.extend(duplicates.get(SHOWN_MAX).map(|_| String::from("…")));
-    Err(plan_blocked_rejection(format!(
-        "The VLAN domain {} would have these VLANs twice: {}. Change them first.",
-        first.domain,
-        pairs.join(", ")
-    )))
 }
 
 fn check_vlan_settings(settings: &VlanSettings) -> Result<(), Rejection> {

@@ -148,6 +148,79 @@ fn no_change_of_the_plan_or_domain_joins_two_vlans() {
     );
 }
 
+/// The site inherits the ID 100 from outside its domain.
+const CAMPUS: &str = "pool campus {'cidrs':['10.64.0.0/12'],'vlan':100}
+    pool site {'parent':'campus','prefixLength':16,'vlanDomain':'site','vlanRanges':['100-199']}
+    pool a {'parent':'site','prefixLength':24} => /status/vlan=100";
+
+#[test]
+fn an_id_that_a_domain_inherits_is_taken() {
+    check(&format!(
+        "{CAMPUS}
+        pool b {{'parent':'site','prefixLength':24,'vlan':'next'}} => /vlan=101
+        pool c {{'parent':'site','prefixLength':24,'vlan':100}} => 409; vlan_taken; /pool='site'
+        pool v6 {{'cidrs':['fd00::/64'],'vlanDomain':'site','labels':{{'vlan':'100'}}}} => 409
+        pool v6 {{'cidrs':['fd00::/64'],'vlanDomain':'site','vlan':{{'sameAs':'a'}}}} => /vlan=100
+        pool c {{'parent':'site','prefixLength':24,'labels':{{'vlan':'100'}}}}
+        pool annex {{'parent':'campus','prefixLength':16,'vlanDomain':'other'}}
+        edit site {{'vlan':7}}
+        edit v6 {{'vlan':8}}
+        edit c {{'vlan':9}}
+        edit b {{'vlan':100}}"
+    ));
+}
+
+#[test]
+fn no_change_makes_a_domain_inherit_an_id_that_it_has() {
+    let setup = format!(
+        "{CAMPUS}
+        pool b {{'parent':'site','prefixLength':24,'vlan':101}}
+        pool other {{'cidrs':['10.16.0.0/12'],'vlan':101,'vlanDomain':'other'}}
+        pool hidden {{'parent':'other','prefixLength':16,'vlan':5,'vlanDomain':'site'}}
+        pool inheriting {{'parent':'other','prefixLength':16}}
+        pool root {{'cidrs':['10.32.0.0/16'],'vlanDomain':'site'}}
+        pool far {{'cidrs':['10.33.0.0/16'],'vlanDomain':'far'}}
+        pool f {{'parent':'far','prefixLength':24,'vlan':100}}"
+    );
+    for change in [
+        "edit campus {'vlan':101}",
+        "edit campus {'labels':{'vlan':'101'}}",
+        "edit hidden {'vlan':null}",
+        "edit inheriting {'vlanDomain':'site'}",
+        "edit far {'vlanDomain':'site'}",
+        "pool new {'parent':'other','prefixLength':16,'vlanDomain':'site'}",
+        "move root {'parent':'other','resizeParents':true}",
+        "move f {'parent':'site','resizeParents':true}",
+    ] {
+        check_from_version(7, &format!("{setup}\n{change}"));
+        check(&format!("{setup}\n{change} => 409; domain site would have"));
+    }
+    check(&format!(
+        "{setup}
+        pool second {{'parent':'campus','prefixLength':16,'vlanDomain':'site'}}
+        edit campus {{'vlan':{{'sameAs':'b'}}}}
+        edit campus {{'vlan':{{'shared':5}}}}"
+    ));
+}
+
+#[test]
+fn a_duplicate_of_an_inherited_id_stays() {
+    check_from_version(
+        7,
+        &format!(
+            "{CAMPUS}
+            pool b {{'parent':'site','prefixLength':24,'vlan':'next'}} => /vlan=100
+            upgrade
+            edit b {{'vlan':100,'description':'sent back'}}
+            edit site {{'vlanDomain':'renamed'}}
+            split site {{'prefixLength':17}}
+            pool c {{'parent':'site-1','prefixLength':24,'vlan':'next'}} => /vlan=101
+            pool plain {{'parent':'campus','prefixLength':16}}
+            edit plain {{'vlanDomain':'renamed'}}"
+        ),
+    );
+}
+
 #[test]
 fn a_moved_pool_keeps_its_domain_and_the_preview_names_a_new_vlan() {
     check_in_site(

@@ -62,6 +62,71 @@ pub(super) fn check_vlans(
     Ok(())
 }
 
+/// Checks that no domain newly gets an ID from two pools, of which at least one passes on an inherited ID.
+pub(super) fn check_inherited_vlans(
+    before: &[PoolView],
+    command: &Command,
+    after: &[PoolView],
+) -> Result<(), String> {
+    // Every other pool has the ID and the domain of its parent.
+    let sets_vlan = |pool: &&PoolView| {
+        pool.spec
+            .own_vlan()
+            .or(pool.vlan.id.filter(|_| pool.spec.vlan.domain.is_some()))
+            .is_some()
+    };
+    let former_vlans = |pool: &PoolView| -> Vec<_> {
+        let predecessors = before.iter().filter(|old| {
+            old.spec.tenant == pool.spec.tenant
+                && (old.spec.name == pool.spec.name || pool.spec.alias(&old.spec.name).is_some())
+        });
+        predecessors
+            .filter_map(|old| Some((old.vlan.id?, &old.vlan.domain)))
+            .collect()
+    };
+    for heir in after.iter().filter(sets_vlan) {
+        let (Some(id), None) = (heir.vlan.id, heir.spec.own_vlan()) else {
+            continue;
+        };
+        let source = vlan_source(after, heir);
+        if source.spec.tenant == heir.spec.tenant && source.vlan.domain == heir.vlan.domain {
+            continue;
+        }
+        let is_new_duplicate = |other: &&PoolView| {
+            (&other.spec.tenant, other.vlan.id, &other.vlan.domain)
+                == (&heir.spec.tenant, Some(id), &heir.vlan.domain)
+                && !std::ptr::eq(vlan_source(after, other), source)
+                && !former_vlans(other)
+                    .iter()
+                    .any(|vlan| former_vlans(heir).contains(vlan))
+        };
+        if let Some(other) = after.iter().filter(sets_vlan).find(is_new_duplicate)
+            && !may_share(command, before, id)
+        {
+            return Err(format!(
+                "pool {} inherits VLAN {id}, which pool {} of its domain has, after {command:?}",
+                heir.spec.name, other.spec.name
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// The pool that sets a pool's ID: the pool itself or an ancestor.
+fn vlan_source<'p>(pools: &'p [PoolView], pool: &'p PoolView) -> &'p PoolView {
+    let PoolSource::Child { parent, .. } = &pool.spec.source else {
+        return pool;
+    };
+    let tenant = parent.tenant.as_ref().unwrap_or(&pool.spec.tenant);
+    let parent = pools
+        .iter()
+        .find(|it| (&it.spec.tenant, &it.spec.name) == (tenant, &parent.name));
+    match parent {
+        Some(parent) if pool.spec.own_vlan().is_none() => vlan_source(pools, parent),
+        _ => pool,
+    }
+}
+
 fn holder_counts(pools: &[PoolView]) -> BTreeMap<(&Name, u16, Option<&Name>), usize> {
     let mut counts = BTreeMap::new();
     for pool in pools {

@@ -1,0 +1,96 @@
+//! Finds the VLAN IDs that a change would give to a domain twice, and refuses that change.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::record::{PoolId, TenantId};
+use crate::state::store::Store;
+use crate::state::store::index::gateways::pool_and_ancestors;
+use crate::state::store::index::vlans::effective_vlan_domain;
+use crate::state::validation::plan_blocked_rejection;
+use crate::types::{Name, Rejection};
+
+use super::vlan_heirs::{HeirConflict, PoolsAfterChange};
+
+/// Two pools that a change would bring into one domain with the same ID.
+pub(crate) struct VlanDuplicate<'s> {
+    vlan: u16,
+    domain: &'s Name,
+    arriving: &'s Name,
+    other: &'s Name,
+}
+
+/// The duplicates that would arise if each pool with an ID of its own had the domain that `domain_after` gives it.
+pub(crate) fn new_vlan_duplicates<'s>(
+    store: &'s Store,
+    tenant: TenantId,
+    domain_after: impl Fn(u16, PoolId) -> Option<&'s Name>,
+) -> Vec<VlanDuplicate<'s>> {
+    let (mut first_holders, mut duplicates) = (BTreeMap::new(), Vec::new());
+    for (vlan, id) in store.index().vlans.of_tenant(tenant) {
+        let Some(domain) = domain_after(vlan, id) else {
+            continue;
+        };
+        let pool = store.pool(id);
+        let name = &pool.spec.name;
+        let from = effective_vlan_domain(pool_and_ancestors(store.tables(), pool));
+        let (first, first_from) = *first_holders.entry((vlan, domain)).or_insert((name, from));
+        if from != first_from {
+            let (arriving, other) = if from == Some(domain) {
+                (first, name)
+            } else {
+                (name, first)
+            };
+            duplicates.push(VlanDuplicate {
+                vlan,
+                domain,
+                arriving,
+                other,
+            });
+        }
+    }
+    duplicates
+}
+
+/// The duplicates that would arise between an ID that a domain inherits and another pool of that domain. `is_allowed`
+/// accepts the conflicts that the request asks for.
+pub(crate) fn inherited_vlan_duplicates<'s>(
+    after: &PoolsAfterChange<'s>,
+    is_allowed: impl Fn(&HeirConflict<'s>) -> bool,
+) -> Vec<VlanDuplicate<'s>> {
+    let refused = after.new_heir_conflicts().into_iter();
+    refused
+        .filter(|conflict| !is_allowed(conflict))
+        .map(|conflict| VlanDuplicate {
+            vlan: conflict.heir.vlan,
+            domain: conflict.heir.domain,
+            arriving: &after.pool(conflict.heir.pool).spec.name,
+            other: &after.pool(conflict.other.pool).spec.name,
+        })
+        .collect()
+}
+
+/// Refuses a change that has duplicates, and lists the first of them.
+pub(crate) fn check_no_duplicates(duplicates: &[VlanDuplicate<'_>]) -> Result<(), Rejection> {
+    const SHOWN_MAX: usize = 16;
+    let Some(first) = duplicates.first() else {
+        return Ok(());
+    };
+    let shown = duplicates.iter().take(SHOWN_MAX);
+    let mut pairs: Vec<String> = shown
+        .map(|duplicate| {
+            format!(
+                "{} ({} and {})",
+                duplicate.vlan, duplicate.arriving, duplicate.other
+            )
+        })
+        .collect();
+    pairs.extend(duplicates.get(SHOWN_MAX).map(|_| String::from("…")));
+    Err(plan_blocked_rejection(format!(
+        "The VLAN domain {} would have these VLANs twice: {}. Change them first.",
+        first.domain,
+        pairs.join(", ")
+    )))
+}

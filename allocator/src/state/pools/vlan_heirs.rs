@@ -1,0 +1,154 @@
+//! Finds the VLAN IDs that domains inherit, from state version 8 on.
+//!
+//! A pool's *source* is the pool that sets its ID: the pool itself or an ancestor. An *heir* is a pool whose source is
+//! outside the pool's domain, such as a site with a domain below a campus with an ID. No pool of that domain has the ID
+//! as its own, but the domain's subnets use it, so it counts as taken.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::iter;
+
+use crate::record::{Pool, PoolId, TenantId};
+use crate::rules::VersionedRule;
+use crate::state::store::Store;
+use crate::state::store::index::gateways::pool_and_ancestors;
+use crate::state::store::index::vlans::{effective_vlan, effective_vlan_domain};
+use crate::types::{Name, vlan_id_in_text};
+
+/// A tenant's pools as they will be after a creation, an edit or a change of the plan.
+pub(crate) struct PoolsAfterChange<'s> {
+    pub(crate) store: &'s Store,
+    pub(crate) tenant: TenantId,
+    pub(crate) written: BTreeMap<PoolId, WrittenPool<'s>>,
+    pub(crate) removed: BTreeSet<PoolId>,
+    /// Whether the change gives pools their first domain, which accepts the IDs that they have as shared.
+    pub(crate) is_first_domain: bool,
+}
+
+/// A pool that a change creates or rewrites.
+pub(crate) struct WrittenPool<'s> {
+    pub(crate) after: &'s Pool,
+    /// The existing pool whose VLAN it continues, or `None` if it continues none.
+    pub(crate) before: Option<&'s Pool>,
+}
+
+/// A pool that has a VLAN ID in a domain.
+#[derive(Clone, Copy)]
+pub(crate) struct VlanUser<'s> {
+    pub(crate) pool: PoolId,
+    pub(crate) vlan: u16,
+    pub(crate) domain: &'s Name,
+    pub(crate) source: PoolId,
+}
+
+/// An heir, and a pool of its domain that has the same ID from another source.
+pub(crate) struct HeirConflict<'s> {
+    pub(crate) heir: VlanUser<'s>,
+    pub(crate) other: VlanUser<'s>,
+}
+
+impl<'s> PoolsAfterChange<'s> {
+    pub(crate) fn pool(&self, id: PoolId) -> &'s Pool {
+        let written = self.written.get(&id);
+        written.map_or_else(|| self.store.pool(id), |written| written.after)
+    }
+
+    /// The heirs that set this domain themselves. Every other heir of the domain is a descendant of one of them.
+    pub(super) fn heirs_setting(&self, domain: &Name) -> Vec<VlanUser<'s>> {
+        let index = &self.store.index().vlans;
+        let candidates = index.possible_heirs_in(self.tenant, domain);
+        let heirs = candidates.filter_map(|id| self.as_heir(id));
+        heirs.filter(|heir| heir.domain == domain).collect()
+    }
+
+    /// The conflicts that the change creates. Two pools that had one ID in one domain before are no new conflict, so
+    /// existing duplicates stay.
+    pub(super) fn new_heir_conflicts(&self) -> Vec<HeirConflict<'s>> {
+        let index = &self.store.index().vlans;
+        let may_bring_id_into_domain = |(_, pool): &(&PoolId, &WrittenPool<'s>)| {
+            let domain_before = pool.before.map(|before| self.vlan_before(before).1);
+            let domain = effective_vlan_domain(self.lineage(pool.after));
+            pool.after.spec.vlan.domain.is_some() || domain_before.is_some_and(|was| was != domain)
+        };
+        let arriving = self.written.iter().filter(may_bring_id_into_domain);
+        let candidates = (index.possible_heirs_of(self.tenant)).chain(arriving.map(|(id, _)| *id));
+        // Heirs with the same source and the same VLAN before have the same conflicts, so keep only one of them.
+        let mut heirs_by_vlan: BTreeMap<_, BTreeMap<_, VlanUser<'s>>> = BTreeMap::new();
+        for heir in candidates.filter_map(|id| self.as_heir(id)) {
+            let heirs = heirs_by_vlan.entry((heir.vlan, heir.domain)).or_default();
+            let kind = (heir.source, self.former_vlan_of(&heir));
+            heirs.entry(kind).or_insert(heir);
+        }
+        let mut conflicts = Vec::new();
+        for ((vlan, domain), heirs) in heirs_by_vlan {
+            let ids = index.pools_with(self.tenant, vlan);
+            let ids: BTreeSet<PoolId> = ids.chain(self.written.keys().copied()).collect();
+            let sources = ids.into_iter().filter_map(|id| self.as_user(id));
+            let mut others: Vec<VlanUser<'s>> = sources
+                .filter(|user| (user.source, user.vlan, user.domain) == (user.pool, vlan, domain))
+                .collect();
+            for ((_, former), heir) in heirs {
+                let is_new = |other: &&VlanUser<'s>| {
+                    other.source != heir.source
+                        && (former.is_none() || former != self.former_vlan_of(other))
+                };
+                let new = others.iter().filter(is_new);
+                conflicts.extend(new.map(|other| HeirConflict {
+                    heir,
+                    other: *other,
+                }));
+                others.push(heir);
+            }
+        }
+        conflicts
+    }
+
+    /// Returns the pool's ID, domain and source if it is an heir. No pool is an heir before state version 8.
+    pub(super) fn as_heir(&self, id: PoolId) -> Option<VlanUser<'s>> {
+        let is_active = (self.store).is_rule_active(VersionedRule::InheritedVlansAreTaken);
+        self.as_user(id).filter(|user| {
+            let source = self.pool(user.source);
+            is_active && effective_vlan_domain(self.lineage(source)) != Some(user.domain)
+        })
+    }
+
+    fn as_user(&self, id: PoolId) -> Option<VlanUser<'s>> {
+        if self.removed.contains(&id) || self.pool(id).tenant != self.tenant {
+            return None;
+        }
+        let mut ids = iter::successors(Some(id), |id| self.pool(*id).parent_id());
+        let (source, text) = ids.find_map(|id| Some((id, self.pool(id).spec.vlan_text()?)))?;
+        Some(VlanUser {
+            pool: id,
+            vlan: vlan_id_in_text(text)?,
+            domain: effective_vlan_domain(self.lineage(self.pool(id)))?,
+            source,
+        })
+    }
+
+    /// The ID and domain that a pool had before the change, or `None` if it had no ID.
+    fn former_vlan_of(&self, user: &VlanUser<'s>) -> Option<(u16, Option<&'s Name>)> {
+        let before = match self.written.get(&user.pool) {
+            Some(written) => written.before?,
+            None => self.store.pool(user.pool),
+        };
+        let (vlan, domain) = self.vlan_before(before);
+        Some((
+            vlan?,
+            domain.or(self.is_first_domain.then_some(user.domain)),
+        ))
+    }
+
+    fn vlan_before(&self, pool: &'s Pool) -> (Option<u16>, Option<&'s Name>) {
+        let lineage = pool_and_ancestors(self.store.tables(), pool);
+        (
+            effective_vlan(lineage.clone()),
+            effective_vlan_domain(lineage),
+        )
+    }
+
+    /// Returns a pool and then its ancestors after the change.
+    fn lineage(&self, pool: &'s Pool) -> impl Iterator<Item = &'s Pool> {
+        iter::successors(Some(pool), |child| Some(self.pool(child.parent_id()?)))
+    }
+}

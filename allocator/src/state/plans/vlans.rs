@@ -4,9 +4,11 @@
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
+use alloc::sync::Arc;
 
 use crate::record::{Pool, PoolId};
 use crate::rules::VersionedRule;
+use crate::state::pools::network_config::check_network_config;
 use crate::state::pools::vlan_duplicates::{
     check_no_duplicates, inherited_vlan_duplicates, new_vlan_duplicates,
 };
@@ -20,8 +22,9 @@ use crate::state::store::index::vlans::{
 };
 use crate::state::store::pool_limit::{PoolLimit, refuse_limited_role};
 use crate::state::validation::plan_blocked_rejection;
+use crate::state::views::effective_network_config;
 use crate::types::{
-    Name, PoolLimitCause, PoolSpec, Rejection, VlanChoice, VlanSettings, vlan_id_in_text,
+    Name, PoolLimitCause, PoolSpec, Rejection, VLAN_KEY, VlanChoice, VlanSettings, vlan_id_in_text,
 };
 
 use super::complete::pool_and_ancestors_after_plan;
@@ -68,7 +71,7 @@ pub(super) fn vlan_change_note(store: &Store, plan: &ValidatedPlan) -> Option<St
 }
 
 /// Checks that the VLANs of two merging pools do not conflict. `spec` is the draft of `kept`, the pool that stays. If
-/// that pool has no VLAN, it adopts the VLAN of a sibling that sets its own ID in the field `vlan` or in a domain.
+/// that pool has no VLAN, it adopts the ID that a sibling sets itself.
 pub(super) fn merge_vlans(
     store: &Store,
     spec: &mut PoolSpec,
@@ -80,12 +83,22 @@ pub(super) fn merge_vlans(
         return Ok(());
     };
     let is_typed = other.spec.vlan.id.is_some() || vlan_domain_of(store, other).is_some();
+    let is_sibling = other.parent_id() == kept.parent_id();
+    let adopts_untyped = store.is_rule_active(VersionedRule::MergeAdoptsEveryVlan);
+    // A child that is merged into its parent loses its labels, so an ID that is only a label may be lost too.
+    let may_be_lost =
+        !is_typed && (!adopts_untyped || (!is_sibling && other.spec.vlan_parameter().is_none()));
     let ours = match spec.own_vlan().or_else(|| vlan_of(store, kept)) {
         Some(ours) if ours == theirs => return Ok(()),
         Some(ours) => format!("VLAN {ours}"),
-        None if !is_typed => return Ok(()),
-        None if other.parent_id() == kept.parent_id() && other.spec.own_vlan().is_some() => {
-            spec.vlan.id = Some(VlanChoice::Id(theirs));
+        None if may_be_lost => return Ok(()),
+        None if is_sibling && other.spec.own_vlan().is_some() => {
+            if is_typed {
+                spec.vlan.id = Some(VlanChoice::Id(theirs));
+            }
+            if adopts_untyped {
+                adopt_vlan_parameter(store, spec, kept, other)?;
+            }
             write_vlan_id(spec, theirs);
             return Ok(());
         }
@@ -97,8 +110,27 @@ pub(super) fn merge_vlans(
     )))
 }
 
-/// Whether a pool's parameter `vlan` overrides its label `vlan`. A merge copies no parameters, so if it copied that
-/// label, the label would become the merged pool's VLAN ID.
+/// Copies the parameter `vlan` of `other`, if it has one, into `spec`, the draft of `kept`. A pool inherits parameters
+/// only as a whole, so the draft also gets the parameters that it inherited until now.
+fn adopt_vlan_parameter(
+    store: &Store,
+    spec: &mut PoolSpec,
+    kept: &Pool,
+    other: &Pool,
+) -> Result<(), Rejection> {
+    let Some(text) = other.spec.vlan_parameter() else {
+        return Ok(());
+    };
+    let parameters = (spec.network_config.parameters).get_or_insert_with(|| {
+        let inherited = effective_network_config(store, kept).parameters;
+        inherited.unwrap_or_default()
+    });
+    Arc::make_mut(parameters).insert(VLAN_KEY.into(), text.into());
+    check_network_config(&spec.network_config, kept.family)
+}
+
+/// Whether a pool's parameter `vlan` overrides its label `vlan`. A merge must not copy that label, which
+/// could otherwise become the merged pool's VLAN ID.
 pub(super) fn has_overridden_vlan_label(store: &Store, spec: &PoolSpec) -> bool {
     store.is_rule_active(VersionedRule::PoolsHaveVlans)
         && spec.vlan_label().and_then(vlan_id_in_text) != spec.own_vlan()

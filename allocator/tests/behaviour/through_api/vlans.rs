@@ -119,8 +119,30 @@ fn merge_does_not_copy_a_label_that_a_parameter_overrides() {
         "pool a {IN,'vlan':20}
         pool annex {'cidrs':['10.2.0.0/24'],'labels':{'vlan':'20'},'parameters':{'vlan':'21'}}
         merge berlin {'pools':['annex']}
-        show berlin => /status/vlan=null",
+        show berlin => /status/vlan=21; /labels/vlan=null",
     );
+}
+
+#[test]
+fn merge_adopts_a_vlan_that_is_only_a_parameter_or_a_label() {
+    let setup = "pool site {'cidrs':['10.1.0.0/16'],'parameters':{'bridge':'br0'}}
+        pool a {'parent':'site','prefixLength':24}
+        pool b {'parent':'site','prefixLength':24,'parameters':{'vlan':'30'}}
+        pool c {'parent':'site','prefixLength':24,'labels':{'vlan':'31'}}
+        pool d {'parent':'site','prefixLength':24,'labels':{'vlan':'trunk'}}";
+    check_from_version(
+        7,
+        &format!("{setup}\nmerge a {{'pools':['b']}}\nshow a => /status/vlan=null"),
+    );
+    check(&format!(
+        "{setup}
+        merge site {{'pools':['b']}} => 409; VLAN 30
+        merge a {{'pools':['b','c']}} => 409; VLAN 31
+        merge a {{'pools':['b']}} => a (from none to 30)
+        claim host {{'pool':'b'}} => /status/vlan=30; /status/parameters={{'bridge':'br0','vlan':'30'}}
+        merge d {{'pools':['c']}}
+        show d => /status/vlan=31"
+    ));
 }
 
 #[test]

@@ -18,7 +18,7 @@ use allocator::view::{ClaimView, PoolView};
 use super::gateway_checker::is_single_address_pool;
 use super::network_requests::pool_gateways;
 use super::requests::{GUEST_TENANT, OWNER_TENANT, list_tenant_pools, parse_name};
-use super::vlans::{check_inherited_vlans, check_vlans};
+use super::vlans::{check_inherited_vlans, check_merge_keeps_vlans, check_vlans};
 
 /// What clients can list.
 #[derive(Default)]
@@ -87,6 +87,7 @@ impl Listing {
         }
         if state.version() >= 8 {
             check_inherited_vlans(&self.pools, command, &after.pools)?;
+            check_merge_keeps_vlans(&self.pools, command, &after.pools)?;
         }
         check_vlans(&self.pools, command, &after.pools)
     }

@@ -112,6 +112,45 @@ pub(super) fn check_inherited_vlans(
     Ok(())
 }
 
+/// Checks that the hosts of a merged pool keep their VLAN. A child pool loses its labels, and so an ID that is only a label.
+pub(super) fn check_merge_keeps_vlans(
+    before: &[PoolView],
+    command: &Command,
+    after: &[PoolView],
+) -> Result<(), String> {
+    let Command::PlanChange(change) = command else {
+        return Ok(());
+    };
+    let PlanAction::Merge(others) = &change.action else {
+        return Ok(());
+    };
+    let is_of_tenant = |pool: &&PoolView| pool.spec.tenant == change.tenant;
+    let kept = after
+        .iter()
+        .filter(is_of_tenant)
+        .find(|pool| pool.spec.name == change.pool);
+    let merged = before
+        .iter()
+        .filter(is_of_tenant)
+        .filter(|pool| others.contains(&pool.spec.name));
+    for (pool, kept) in merged
+        .filter(|_| !change.preview)
+        .zip(kept.into_iter().cycle())
+    {
+        let is_label_of_child = matches!(&pool.spec.source, PoolSource::Child { parent, .. } if parent.name == change.pool)
+            && pool.spec.vlan.id.is_none()
+            && pool.vlan.domain.is_none()
+            && pool.spec.vlan_parameter().is_none();
+        if pool.vlan.id.is_some() && pool.vlan.id != kept.vlan.id && !is_label_of_child {
+            return Err(format!(
+                "the hosts of pool {} lose their VLAN in {command:?}",
+                pool.spec.name
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// The pool that sets a pool's ID: the pool itself or an ancestor.
 fn vlan_source<'p>(pools: &'p [PoolView], pool: &'p PoolView) -> &'p PoolView {
     let PoolSource::Child { parent, .. } = &pool.spec.source else {

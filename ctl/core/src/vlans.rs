@@ -21,6 +21,23 @@ pub fn own_vlan(pool: &Pool) -> Option<u16> {
     pool.status.vlan.filter(|_| !pool.status.vlan_inherited)
 }
 
+/// The name of the pool that sets a pool's ID: the pool itself, or the nearest ancestor among `pools` that has its own.
+pub fn vlan_source<'a>(pool: &'a Pool, pools: &BTreeMap<&str, &'a Pool>) -> &'a str {
+    let inherits_from = |pool: &&'a Pool| {
+        let parent = pool
+            .parent
+            .as_ref()
+            .filter(|_| pool.status.vlan_inherited)?;
+        pools
+            .get(parent.name.as_str())
+            .copied()
+            .filter(|_| parent.tenant.is_none())
+    };
+    // The bound ends a cycle, which a list that was read during renames can contain.
+    let lineage = successors(Some(pool), inherits_from).take(pools.len() + 1);
+    lineage.last().unwrap_or(pool).name.as_str()
+}
+
 /// Changes a patch so that it does not remove the label `vlan`, which would remove the VLAN.
 pub fn keep_vlan_label(patch: &mut Document) {
     if let Some(Value::Object(changes)) = patch.get_mut("labels") {
@@ -46,12 +63,11 @@ pub async fn warn_of_domain(client: &Client, tenant: &Name, edited: &Pool) {
         return;
     };
     let pools = list_pools_or_warn(client, tenant).await;
-    let mut by_id = BTreeMap::<u16, Vec<&str>>::new();
-    for pool in pools_in_domain_of(edited, &pools, tenant) {
+    let mut by_name = pools_by_name(&pools);
+    by_name.insert(edited.name.as_str(), edited);
+    let members = pools_in_domain_of(edited, &by_name, tenant);
+    for pool in &members {
         let name = pool.name.as_str();
-        if let Some(id) = own_vlan(pool) {
-            by_id.entry(id).or_default().push(name);
-        }
         if let Some(text) = &pool.status.invalid_vlan {
             note(&format!(
                 "warning: pool {name} has the VLAN {text:?}, which is not an ID; 'ipamctl pool edit {name} --vlan ID' corrects it"
@@ -65,27 +81,63 @@ pub async fn warn_of_domain(client: &Client, tenant: &Name, edited: &Pool) {
             ));
         }
     }
-    for (id, names) in by_id.iter().filter(|(_, names)| names.len() > 1) {
-        warn_of_sharing(names, *id, domain);
+    for (id, names) in shared_ids(&members, &by_name) {
+        warn_of_sharing(&names, id, domain);
     }
 }
 
 /// Lists the shared IDs that have gained a pool since `before`.
 pub async fn warn_of_new_sharing(client: &Client, tenant: &Name, before: &BTreeMap<String, Pool>) {
-    let key = |pool: &Pool| own_vlan(pool).zip(pool.status.vlan_domain.clone());
     let pools = list_pools_or_warn(client, tenant).await;
-    let mut by_id = BTreeMap::<_, Vec<&str>>::new();
-    for (key, pool) in pools.iter().filter_map(|it| Some((key(it)?, it))) {
-        by_id.entry(key).or_default().push(pool.name.as_str());
-    }
-    for (shared, names) in by_id.iter().filter(|(_, names)| names.len() > 1) {
-        if names
-            .iter()
-            .any(|it| before.get(*it).and_then(key).as_ref() != Some(shared))
-        {
-            warn_of_sharing(names, shared.0, &shared.1);
+    let by_name = pools_by_name(&pools);
+    let mut by_domain = BTreeMap::<&Name, Vec<&Pool>>::new();
+    for pool in &pools {
+        if let Some(domain) = &pool.status.vlan_domain {
+            by_domain.entry(domain).or_default().push(pool);
         }
     }
+    for (domain, members) in by_domain {
+        for (id, names) in shared_ids(&members, &by_name) {
+            let had_id = |name: &&str| {
+                let status = before.get(*name).map(|pool| &pool.status);
+                status.is_some_and(|status| {
+                    (status.vlan, status.vlan_domain.as_ref()) == (Some(id), Some(domain))
+                })
+            };
+            if !names.iter().all(had_id) {
+                warn_of_sharing(&names, id, domain);
+            }
+        }
+    }
+}
+
+/// The IDs that the `members` of a domain have from more than one pool, each with the names of those pools. For an ID
+/// that is inherited from outside the domain, the name is that of a member which sets the domain.
+fn shared_ids<'a>(
+    members: &[&'a Pool],
+    by_name: &BTreeMap<&str, &'a Pool>,
+) -> Vec<(u16, Vec<&'a str>)> {
+    let mut by_id = BTreeMap::<u16, BTreeMap<&str, &str>>::new();
+    for pool in members {
+        let Some(id) = pool.status.vlan else { continue };
+        let (sources, name) = (by_id.entry(id).or_default(), pool.name.as_str());
+        if own_vlan(pool).is_some() {
+            sources.insert(name, name);
+        } else if pool.vlan_domain.is_some() {
+            sources.entry(vlan_source(pool, by_name)).or_insert(name);
+        }
+    }
+    let shared = by_id.into_iter().filter(|(_, sources)| sources.len() > 1);
+    shared
+        .map(|(id, sources)| (id, sources.into_values().collect()))
+        .collect()
+}
+
+fn pools_by_name(pools: &[Pool]) -> BTreeMap<&str, &Pool> {
+    pools
+        .iter()
+        .map(|pool| (pool.name.as_str(), pool))
+        .collect()
 }
 
 fn warn_of_sharing(names: &[&str], id: u16, domain: &Name) {
@@ -109,10 +161,11 @@ async fn list_pools_or_warn(client: &Client, tenant: &Name) -> Vec<Pool> {
 }
 
 /// After a dry run, the list still shows the former domain for the pool and for those that inherit from it.
-fn pools_in_domain_of<'a>(edited: &'a Pool, listed: &'a [Pool], tenant: &Name) -> Vec<&'a Pool> {
-    let mut by_name: BTreeMap<&str, &Pool> =
-        listed.iter().map(|it| (it.name.as_str(), it)).collect();
-    by_name.insert(edited.name.as_str(), edited);
+fn pools_in_domain_of<'a>(
+    edited: &'a Pool,
+    by_name: &BTreeMap<&str, &'a Pool>,
+    tenant: &Name,
+) -> Vec<&'a Pool> {
     let inherits_from = |pool: &&Pool| {
         let parent = pool
             .parent

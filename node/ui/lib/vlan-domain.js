@@ -24,9 +24,27 @@ export function previewDomain(all, top, domain) {
   const joining = [top, ...heirs];
   const names = new Set(joining.map(({ name }) => name));
   const members = [...joining, ...all.filter(({ name, status }) => status.vlanDomain === domain && !names.has(name))];
-  const duplicates = [...Map.groupBy(members.filter(ownVlan), ({ status }) => status.vlan ?? 0)]
+  const duplicates = [...Map.groupBy(vlanHolders(all, top, members), ({ status }) => status.vlan ?? 0)]
     .map(([id, pools]) => ({ id, pools: pools.map(({ name }) => name) }))
     .filter(({ pools }) => pools.length > 1 && pools.some((name) => names.has(name)))
     .sort((one, other) => one.id - other.id);
   return { heirs, duplicates, invalid: joining.filter(({ status }) => status.invalidVlan !== undefined) };
+}
+
+/**
+ * The members that give a domain its IDs: those with their own ID, and one for each ancestor outside the domain whose ID it inherits.
+ * @param {Pool[]} all The pools of the tenant.
+ * @param {Pool} top The pool that gets the domain.
+ * @param {Pool[]} members
+ */
+function vlanHolders(all, top, members) {
+  const byName = new Map([...all, top].map((pool) => [pool.name, pool]));
+  /** @type {(pool: Pool) => string} */
+  const source = (pool) => {
+    const parent = pool.status.vlanInherited && typeof pool.parent === "string" && byName.get(pool.parent);
+    return parent ? source(parent) : pool.name;
+  };
+  const inheriting = members.filter((pool) => pool.status.vlanInherited && (pool === top || pool.vlanDomain));
+  const bySource = Map.groupBy([...members.filter(ownVlan), ...inheriting], source);
+  return [...bySource.values()].flatMap((pools) => pools.slice(0, 1));
 }

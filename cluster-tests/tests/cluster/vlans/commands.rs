@@ -79,6 +79,21 @@ async fn new_domain_lists_its_duplicates_and_invalid_values() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_inherited_id_is_listed_as_shared() -> Result<()> {
+    let (_cluster, terminal) = start(&["tenant create t; pool create campus --cidr 10.0.0.0/12 --vlan 100;
+        pool create site --parent campus --length 16; pool create plain --parent site --length 24;
+        pool create own --parent site --length 24 --vlan 100; pool create west --parent campus --length 16 --vlan-domain berlin"]).await?;
+    check_transcript(
+        &terminal,
+        "
+        pool edit site --vlan-domain berlin --dry-run | 0 | pools site, own share VLAN 100 in domain berlin
+        pool edit site --vlan-domain berlin | 0 | pools site, own share VLAN 100 in domain berlin
+        pool edit site --vlan-domain berlin --dry-run | 0 | pools site, own share VLAN 100 in domain berlin",
+    )?;
+    terminal.check_export_round_trip("t", "csv").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn second_apply_changes_no_vlan() -> Result<()> {
     let (_cluster, terminal) =
         start(&["tenant create t; pool create site --cidr 10.1.0.0/16"]).await?;

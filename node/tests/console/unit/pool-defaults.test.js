@@ -47,3 +47,16 @@ test("a domain's preview covers its members and the pools that would inherit it"
   assert.deepEqual(duplicates, [{ id: 10, pools: ["a", "member0"] }]);
   assert.deepEqual(invalid, [all[3]]);
 });
+
+test("a domain's preview counts an ID that it inherits from outside", () => {
+  const inherited = { vlan: 100, vlanInherited: true };
+  const all = [
+    { name: "campus", status: { vlan: 100 } },
+    { name: "site", parent: "campus", status: inherited },
+    { name: "plain", parent: "site", status: inherited },
+    { name: "west", parent: "campus", vlanDomain: "d", status: { ...inherited, vlanDomain: "d" } },
+  ];
+  assert.deepEqual(previewDomain(all, all[1], "d").duplicates, []);
+  all.push({ name: "own", parent: "site", status: { vlan: 100 } });
+  assert.deepEqual(previewDomain(all, all[1], "d").duplicates, [{ id: 100, pools: ["own", "site"] }]);
+});

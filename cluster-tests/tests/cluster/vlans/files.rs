@@ -73,6 +73,53 @@ async fn sheet_shares_its_own_ids_and_reports_those_of_other_pools() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_taken_id_in_a_label_or_parameter_is_reported_like_the_field() -> Result<()> {
+    let untyped = "pool create label --parent site --length 24 --label vlan=100;
+        pool create parameter --parent site --length 24 --parameter vlan=101; export pools > old.csv;
+        pool delete label --yes; pool delete parameter --yes;
+        pool create a --parent site --cidr 10.1.8.0/24 --vlan next; pool create b --parent site --cidr 10.1.9.0/24 --vlan next";
+    let (_cluster, terminal) = start(&[SITE, untyped]).await?;
+    terminal.write(
+        "table.csv",
+        "name,cidrs,parent,labels,parameters\nc,10.1.3.0/24,site,vlan=100,\nd,10.1.4.0/24,site,,vlan=101\n",
+    )?;
+    check_transcript(
+        &terminal,
+        "
+        import table.csv --dry-run | 0 | pool a has VLAN 100 in domain berlin, so pool c does not get it
+        import table.csv | 0 | pool b has VLAN 101 in domain berlin, so pool d does not get it
+        import old.csv --dry-run | 0 | pool a has VLAN 100 in domain berlin; pool label shares it
+        import old.csv | 0 | pool b has VLAN 101 in domain berlin; pool parameter shares it",
+    )?;
+    assert_eq!(vlans(&terminal)?, "a=100 b=101 label=100 parameter=101");
+    assert_eq!(shown(&terminal, "t", "pool show label")?.get("vlan"), None);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sheet_reports_an_id_that_a_domain_inherits() -> Result<()> {
+    let campus = "tenant create t; pool create campus --cidr 10.0.0.0/12 --vlan 100;
+        pool create site --parent campus --cidr 10.1.0.0/16 --vlan-domain berlin;
+        pool create far --cidr 10.64.0.0/24 --vlan 100 --vlan-domain bonn";
+    let (_cluster, terminal) = start(&[campus]).await?;
+    terminal.write(
+        "s.csv",
+        "Prefix,Name,VLAN,VLAN Group\n10.2.0.0/16,west,,berlin\n10.3.0.0/16,east,,bonn\n10.99.0.0/24,apart,100,berlin\n",
+    )?;
+    check_transcript(
+        &terminal,
+        "
+        import s.csv --dry-run | 0 | pool site has VLAN 100 in domain berlin, so pool apart does not get it
+        import s.csv | 0 | pool far has VLAN 100 in domain bonn; pool east inherits that ID from pool campus",
+    )?;
+    assert_eq!(
+        vlans(&terminal)?,
+        "campus=100 east=100 far=100 site=100 west=100"
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tables_of_earlier_releases_import_with_any_text_in_the_column_vlan() -> Result<()> {
     let (_cluster, terminal) =
         start(&["tenant create t; pool create old --cidr 10.0.0.0/24"]).await?;

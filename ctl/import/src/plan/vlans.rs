@@ -1,7 +1,8 @@
 //! Decides which VLAN each new pool of an import asks for.
 //!
 //! 1. Pools to which the files give one ID in one domain share it. So does a pool with its ancestor.
-//! 2. If an unrelated pool of the domain has the ID, that is reported, and only an exported pool gets it.
+//! 2. If an unrelated pool of the domain has the ID, that is reported, and only an exported pool gets it. This holds
+//!    for an ID in the field, the label or the parameter. An ID that the pool inherits is reported and shared.
 //! 3. Such an ID, or a text that is no ID, does not keep the pool from being created: its hosts would go to the pool around it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +12,7 @@ use api::requests::PoolCreate;
 use api::views::Pool;
 use api::vlan::{KEY, VlanRequest, id_in_text};
 use ctl_core::output::shown;
-use ctl_core::vlans::own_vlan;
+use ctl_core::vlans::vlan_source;
 use ipam_types::name::Name;
 
 use super::step::{ImportStep, RowRef};
@@ -23,7 +24,7 @@ const WRITTEN_VLAN_ANNOTATION: &str = "writtenVlan";
 #[derive(Debug, Default)]
 pub(crate) struct VlanPlan {
     pools: BTreeMap<String, PlacedPool>,
-    /// The pools that have each ID of each domain.
+    /// The pools that give each domain an ID: those that have it as their own, and those that inherit it and set the domain.
     holders: BTreeMap<(String, u16), Vec<String>>,
     /// The ID that the files give to each pool.
     stated: BTreeMap<String, BTreeSet<u16>>,
@@ -36,19 +37,22 @@ struct PlacedPool {
     /// Empty for a root.
     parent: String,
     domain: Option<String>,
-    id: Option<u16>,
+    /// The pool's ID, and the name of the pool that sets it: this pool or an ancestor.
+    vlan: Option<(u16, String)>,
 }
 
 impl VlanPlan {
     pub(crate) fn new<'a>(existing: impl Iterator<Item = &'a Pool>) -> Self {
         let mut plan = Self::default();
-        for pool in existing {
+        let existing: BTreeMap<&str, &Pool> =
+            existing.map(|pool| (pool.name.as_str(), pool)).collect();
+        for pool in existing.values() {
             let placed = PlacedPool {
                 parent: shown(pool.parent.as_ref()),
                 domain: pool.status.vlan_domain.as_ref().map(Name::to_string),
-                id: own_vlan(pool),
+                vlan: (pool.status.vlan).map(|id| (id, vlan_source(pool, &existing).to_owned())),
             };
-            plan.add(pool.name.as_str(), placed);
+            plan.add(pool.name.as_str(), placed, pool.vlan_domain.is_some());
             if pool.vlan.is_none() {
                 plan.without_field
                     .insert(pool.name.to_string(), pool.status.vlan);
@@ -61,7 +65,10 @@ impl VlanPlan {
     pub(crate) fn concerns(step: &ImportStep) -> bool {
         match step {
             ImportStep::Pool { pool, .. } => {
-                pool.vlan.is_some() || pool.vlan_domain.is_some() || pool.labels.0.contains_key(KEY)
+                pool.vlan.is_some()
+                    || pool.vlan_domain.is_some()
+                    || pool.labels.0.contains_key(KEY)
+                    || requested_id(pool).is_some()
             }
             ImportStep::PoolExists(_, vlan) => vlan.id.is_some(),
             _ => false,
@@ -80,81 +87,177 @@ impl VlanPlan {
         }
         let mut warnings = Vec::new();
         for step in steps {
-            if let ImportStep::Pool { location, pool } = step
-                && let Some(warning) = self.settle_pool(location, pool)
-            {
-                warnings.push(format!("warning: {}: {warning}", location.at()));
+            if let ImportStep::Pool { location, pool } = step {
+                for warning in self.settle_pool(location, pool) {
+                    warnings.push(format!("warning: {}: {warning}", location.at()));
+                }
             }
         }
         warnings
     }
 
-    fn settle_pool(&mut self, row: &RowRef, pool: &mut PoolCreate) -> Option<String> {
+    fn settle_pool(&mut self, row: &RowRef, pool: &mut PoolCreate) -> Vec<String> {
         let parent = shown(pool.parent.as_ref());
-        let inherited = self.pools.get(&parent).and_then(|it| it.domain.clone());
+        let above = self.pools.get(&parent);
+        let inherited = above.and_then(|above| above.domain.clone());
         // A sheet repeats the domain in each row.
         if row.origin.has_derived_name() && pool.vlan_domain == inherited {
             pool.vlan_domain = None;
         }
         let domain = pool.vlan_domain.clone().or(inherited);
         let is_copy = row.origin.export.is_some() || row.origin.terraform.is_some();
-        let warning = match (&pool.vlan, &domain) {
+        let warning = match (&pool.vlan, requested_id(pool), &domain) {
             // An earlier release has imported the same table without this column.
-            (&Some(VlanRequest::Id(id)), _) if let Some(&has) = self.without_field.get(&pool.name) && (has == Some(id) || (!is_copy && domain.is_none())) => {
+            (None | Some(VlanRequest::Id(_)), Some(id), _)
+                if self.without_field.get(&pool.name) == Some(&Some(id)) =>
+            {
                 pool.vlan = None;
-                (has != Some(id)).then(|| format!("an import does not edit pool {0}; 'ipamctl pool edit {0} --vlan {id}' sets its VLAN", pool.name))
+                None
             }
-            (&Some(VlanRequest::Id(id)), Some(domain)) => {
-                self.share_if_taken(pool, domain, id).map(|other| {
-                    let (name, taken) = (pool.name.clone(), format!("pool {other} has VLAN {id} in domain {domain}"));
-                    if is_copy {
-                        return format!("{taken}; pool {name} shares it");
-                    }
-                    set_aside(pool, id.to_string());
-                    format!("{taken}, so pool {name} does not get it; 'ipamctl pool edit {name} --vlan same-as:{other}' shares it")
-                })
+            (&Some(VlanRequest::Id(id)), _, None)
+                if self.without_field.contains_key(&pool.name) && !is_copy =>
+            {
+                pool.vlan = None;
+                Some(format!(
+                    "an import does not edit pool {0}; 'ipamctl pool edit {0} --vlan {id}' sets its VLAN",
+                    pool.name
+                ))
             }
-            (None, _) if !is_copy => {
-                let label = pool.labels.0.get(KEY).filter(|it| id_in_text(it).is_none());
-                label.cloned().map(|text| {
-                    let problem = format!("vlan {text:?} is not an ID from 1 to 4094");
-                    if domain.is_none() {
-                        return format!("{problem}, so it is only a label");
-                    }
-                    set_aside(pool, text);
-                    format!("{problem}, so it is only the annotation {WRITTEN_VLAN_ANNOTATION}")
-                })
+            (None | Some(VlanRequest::Id(_)), Some(id), Some(domain)) => {
+                self.settle_own_id(pool, domain, id, is_copy)
             }
+            (None, ..) if !is_copy => settle_invalid_label(pool, domain.is_some()),
             _ => None,
         };
-        if !self.pools.contains_key(&pool.name) {
-            let id = requested_id(pool);
-            self.add(&pool.name, PlacedPool { parent, domain, id });
+        let mut warnings = Vec::from_iter(warning);
+        if self.pools.contains_key(&pool.name) {
+            return warnings;
         }
-        warning
+        let own = requested_id(pool).map(|id| (id, pool.name.clone()));
+        let is_heir = own.is_none() && pool.vlan.is_none() && !pool.labels.0.contains_key(KEY);
+        let vlan = own.or_else(|| above.filter(|_| is_heir)?.vlan.clone());
+        let placed = PlacedPool {
+            parent,
+            domain,
+            vlan,
+        };
+        let sets_domain = pool.vlan_domain.is_some();
+        if is_heir && sets_domain {
+            warnings.extend(self.settle_inherited_id(pool, &placed, is_copy));
+        }
+        self.add(&pool.name, placed, sets_domain);
+        warnings
     }
 
-    /// Returns a pool that has the ID, if none of those is related to the new pool.
-    fn share_if_taken(&self, pool: &mut PoolCreate, domain: &str, id: u16) -> Option<String> {
-        let holders = self.holders.get(&(domain.to_owned(), id))?;
-        let other = holders.iter().find(|it| **it != pool.name)?;
-        pool.vlan = Some(VlanRequest::Shared(id));
-        let is_stated = |name: &String| self.stated.get(name).is_some_and(|it| it.contains(&id));
+    /// Shares or sets aside the ID in a pool's field, label or parameter if another pool of the domain has it. Returns a
+    /// warning if that pool is unrelated.
+    fn settle_own_id(
+        &self,
+        pool: &mut PoolCreate,
+        domain: &str,
+        id: u16,
+        is_copy: bool,
+    ) -> Option<String> {
+        let other = self.other_holder(domain, id, &pool.name)?;
+        // The server lets a copy share any ID, so a copy without the field does not gain it.
+        if !is_copy || pool.vlan.is_some() {
+            pool.vlan = Some(VlanRequest::Shared(id));
+        }
         let parent = self.pools.get(&shown(pool.parent.as_ref()));
         // The bound ends a cycle of rows.
         let mut ancestors =
-            successors(parent, |it| self.pools.get(&it.parent)).take(self.pools.len());
-        let is_related = holders.iter().any(is_stated)
-            || ancestors.any(|it| it.id == Some(id) && it.domain.as_deref() == Some(domain));
-        (!is_related).then(|| other.clone())
+            successors(parent, |above| self.pools.get(&above.parent)).take(self.pools.len());
+        let has_id = |above: &PlacedPool| {
+            above.domain.as_deref() == Some(domain)
+                && above.vlan.as_ref().is_some_and(|(own, _)| *own == id)
+        };
+        if self.is_holder_stated(domain, id) || ancestors.any(has_id) {
+            return None;
+        }
+        let (name, taken) = (
+            pool.name.clone(),
+            format!("pool {other} has VLAN {id} in domain {domain}"),
+        );
+        if is_copy {
+            return Some(format!("{taken}; pool {name} shares it"));
+        }
+        set_aside(pool, id.to_string());
+        Some(format!(
+            "{taken}, so pool {name} does not get it; 'ipamctl pool edit {name} --vlan same-as:{other}' shares it"
+        ))
     }
 
-    fn add(&mut self, name: &str, pool: PlacedPool) {
-        if let Some(key) = pool.domain.clone().zip(pool.id) {
-            self.holders.entry(key).or_default().push(name.to_owned());
+    /// Shares the ID that a new pool inherits, if the domain that the pool sets has that ID from another pool. The
+    /// server would refuse the pool otherwise. Returns a warning if the other pool is unrelated.
+    fn settle_inherited_id(
+        &self,
+        pool: &mut PoolCreate,
+        placed: &PlacedPool,
+        is_copy: bool,
+    ) -> Option<String> {
+        let (domain, (id, source)) = placed.domain.as_ref().zip(placed.vlan.as_ref())?;
+        if self.pools.get(source)?.domain == placed.domain {
+            return None;
+        }
+        let other = self.other_holder(domain, *id, source)?;
+        if !is_copy {
+            pool.vlan = Some(VlanRequest::Shared(*id));
+        }
+        (!self.is_holder_stated(domain, *id)).then(|| {
+            format!("pool {other} has VLAN {id} in domain {domain}; pool {} inherits that ID from pool {source}, and shares it", pool.name)
+        })
+    }
+
+    /// Returns a pool of the domain that has the ID, but not from the pool `source`.
+    fn other_holder(&self, domain: &str, id: u16, source: &str) -> Option<&String> {
+        let holders = self.holders.get(&(domain.to_owned(), id))?;
+        holders
+            .iter()
+            .find(|name| self.source_of(name) != Some(source))
+    }
+
+    /// Whether the files give the ID to a pool that has it in the domain, or to the pool from which that one inherits it.
+    fn is_holder_stated(&self, domain: &str, id: u16) -> bool {
+        let holders = self.holders.get(&(domain.to_owned(), id));
+        let mut sources = holders
+            .into_iter()
+            .flatten()
+            .filter_map(|name| self.source_of(name));
+        sources.any(|source| self.stated.get(source).is_some_and(|ids| ids.contains(&id)))
+    }
+
+    fn source_of(&self, name: &str) -> Option<&str> {
+        let (_, source) = self.pools.get(name)?.vlan.as_ref()?;
+        Some(source)
+    }
+
+    fn add(&mut self, name: &str, pool: PlacedPool, sets_domain: bool) {
+        if let (Some(domain), Some((id, source))) = (&pool.domain, &pool.vlan)
+            && (source == name || sets_domain)
+        {
+            let holders = self.holders.entry((domain.clone(), *id)).or_default();
+            holders.push(name.to_owned());
         }
         self.pools.insert(name.to_owned(), pool);
     }
+}
+
+/// Returns a warning if the label `vlan` is no ID. A domain refuses such a label, so there it is set aside.
+fn settle_invalid_label(pool: &mut PoolCreate, is_in_domain: bool) -> Option<String> {
+    let text = pool
+        .labels
+        .0
+        .get(KEY)
+        .filter(|text| id_in_text(text).is_none())?
+        .clone();
+    let problem = format!("vlan {text:?} is not an ID from 1 to 4094");
+    if !is_in_domain {
+        return Some(format!("{problem}, so it is only a label"));
+    }
+    set_aside(pool, text);
+    Some(format!(
+        "{problem}, so it is only the annotation {WRITTEN_VLAN_ANNOTATION}"
+    ))
 }
 
 /// The number that a request asks for: in its field, or else as the files of earlier releases have it.
@@ -171,7 +274,8 @@ pub(crate) fn requested_id(pool: &PoolCreate) -> Option<u16> {
 
 fn set_aside(pool: &mut PoolCreate, text: String) {
     pool.vlan = None;
-    let written = pool.labels.0.remove(KEY).unwrap_or(text);
+    let parameter = (pool.parameters.as_mut()).and_then(|parameters| parameters.0.remove(KEY));
+    let written = pool.labels.0.remove(KEY).or(parameter).unwrap_or(text);
     pool.annotations
         .0
         .insert(WRITTEN_VLAN_ANNOTATION.to_owned(), written);

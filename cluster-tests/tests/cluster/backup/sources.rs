@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::access::{ADMIN_TOKEN, start_secured_cluster};
 use cluster_tests::cluster::STABLE_LEADER_FLAGS;
 use cluster_tests::tenant::Tenant;
@@ -51,6 +51,18 @@ fn last_entry_of(report: &str, source: &str) -> Result<u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_claim_that_only_the_tail_of_a_surviving_disk_has_is_restored() -> Result<()> {
+    // On a busy machine, the survivor sometimes records the commit before it is killed, so its log has no such tail.
+    for _ in 0..10 {
+        if check_restore_if_disk_has_tail().await? {
+            return Ok(());
+        }
+    }
+    bail!("the survivor always recorded that its last entry was committed")
+}
+
+/// Loses a cluster just after a claim, and checks the restore. Returns `false`, without restoring, if the surviving disk
+/// already knows that the claim was committed.
+async fn check_restore_if_disk_has_tail() -> Result<bool> {
     let mut cluster = TestCluster::with_flags(STABLE_LEADER_FLAGS).await?;
     let (tenant, backups) = (create_tenant(&cluster).await?, Backups::new()?);
     let file = backups.path("nightly.backup");
@@ -77,7 +89,9 @@ async fn a_claim_that_only_the_tail_of_a_surviving_disk_has_is_restored() -> Res
         Ok(line.context("the log")?.to_owned())
     };
     let before = log_line()?;
-    ensure!(!before.contains("the last 0 are"), "{before}");
+    if before.contains("the last 0 are") {
+        return Ok(false);
+    }
     let mut sources = [&*backups.dir, &disk, &stale, &file];
     for _ in 0..2 {
         let (restored, report) = restore(&sources).await?;
@@ -101,7 +115,7 @@ async fn a_claim_that_only_the_tail_of_a_surviving_disk_has_is_restored() -> Res
             "{line}"
         );
     }
-    Ok(())
+    Ok(true)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -353,14 +353,6 @@ pub(super) fn is_former_end_exclusion(exclusion: &Exclusion) -> bool {
     )
 }
 
-/// Whether an exclusion records a former gateway that lies outside the blocks.
-pub(super) fn excludes_outside_former_gateway(exclusion: &Exclusion, blocks: &[PoolBlock]) -> bool {
-    is_former_gateway_exclusion(exclusion)
-        && !blocks
-            .iter()
-            .any(|it| it.cidr.contains_address(exclusion.first))
-}
-
 /// The entries of `Pool::gateways` that the pool keeps with these blocks.
 pub(super) fn gateway_roles_within_blocks(
     pool: &Pool,

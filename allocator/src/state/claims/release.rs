@@ -17,7 +17,7 @@ use crate::state::layout::holder_subnet_and_gateway;
 use crate::state::pools::closing::check_pool_open;
 use crate::state::pools::delete::{first_pool_holders, pool_delete_commit};
 use crate::state::pools::dhcp::check_no_leased_range;
-use crate::state::pools::former_expiry::former_gateways_expire;
+use crate::state::pools::former_expiry::outside_former_addresses_expire;
 use crate::state::pools::reserved::remove_allocation_reserving_excluded;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
@@ -183,7 +183,7 @@ pub(crate) fn allocation_free_commit(txn: &mut Txn<'_>, id: AllocationId, kind: 
     }
     txn.mark_allocations_changed(pool);
     txn.event_push(new_event);
-    former_gateways_expire(txn, pool);
+    outside_former_addresses_expire(txn, pool);
 }
 
 /// Builds the history record of an allocation that is being removed. `kind` is the reason.

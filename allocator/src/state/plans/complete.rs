@@ -22,7 +22,7 @@ use crate::state::pools::closing::{PoolCreationOrigin, new_pool_closed_state};
 use crate::state::pools::fields;
 use crate::state::pools::fields::{POOL_DEPTH_MAX, PrefixLengthBounds, ResolvedPoolFields};
 use crate::state::pools::former::{exclusion_kind_to_store, former_address_exclusion};
-use crate::state::pools::former_ends::keep_former_subnet_ends;
+use crate::state::pools::former_ends::{carry_over_outside_former_ends, keep_former_subnet_ends};
 use crate::state::pools::gateways::carry_over_former_gateways;
 use crate::state::pools::next_hops::{carry_over_former_next_hops, next_hops_of_routes};
 use crate::state::pools::reserved::validate_blocks_to_reserve;
@@ -191,6 +191,7 @@ fn complete_reshaped_spec(
     {
         let used = current_and_former_gateways(store.pool(*source));
         carry_over_former_gateways(store, *source, used, spec, fields);
+        carry_over_outside_former_ends(store, *source, spec, fields);
     }
     fields::validate_pool_fields(spec)?;
     validate_blocks_to_reserve(store, spec, fields, &GatewayRolesByAddress::new())?;

@@ -12,8 +12,8 @@ use crate::rules::VersionedRule;
 use crate::state::class_rules::offers::pool_classes_check;
 use crate::state::find::{is_child_of_referenced_pool, pool_find_or_reject};
 use crate::state::layout::{
-    ReservedBlocks, cidr_end_exclusions, current_and_former_gateways,
-    excludes_outside_former_gateway, gateway_roles_within_blocks, shortest_prefix_length,
+    ReservedBlocks, cidr_end_exclusions, current_and_former_gateways, gateway_roles_within_blocks,
+    shortest_prefix_length,
 };
 use crate::state::managers::{Metadata, MetadataChange, edit_metadata};
 use crate::state::store::Store;
@@ -36,15 +36,18 @@ use super::delete::first_holders_in_cidrs;
 use super::dhcp::{check_dhcp_ranges_avoid_children, former_ranges_after_edit};
 use super::fields::{PrefixLengthBounds, ResolvedPoolFields};
 use super::former::{former_address_exclusion, resolve_former_addresses};
-use super::former_ends::keep_former_subnet_ends;
-use super::former_expiry::former_gateways_expire;
+use super::former_ends::{carry_over_outside_former_ends, keep_former_subnet_ends};
+use super::former_expiry::outside_former_addresses_expire;
 use super::gateway_holders::check_derived_gateways;
 use super::gateway_reservations::{check_gateway_reservation_access, sync_gateway_reservations};
 use super::gateways::{carry_over_former_gateways, check_gateways_unallocated, has_hosts};
 use super::legacy_guards::check_edit_keeps_gateways;
 use super::network_config::check_network_config;
 use super::next_hops::{effective_next_hops, pass_on_next_hops};
-use super::reserved::{reserve_block, unallocated_parts_to_reserve, validate_blocks_to_reserve};
+use super::reserved::{
+    is_outside_former_address, reserve_block, unallocated_parts_to_reserve,
+    validate_blocks_to_reserve,
+};
 use super::skipped::refresh_exhaustion_below;
 use super::vlans::resolve_edited_vlan;
 use super::{aliases, dhcp, fields, former, gateways};
@@ -197,7 +200,7 @@ fn keep_former_addresses(
     former: &mut FormerAddressEdit,
 ) -> Result<(), Rejection> {
     let pool = store.pool(id);
-    // An empty `exclude` frees the former gateways, and an import states its own.
+    // An empty `exclude` frees the former addresses, and an import states its own.
     let is_replaced = spec.exclude.is_empty() || former.is_imported;
     if store.is_rule_active(VersionedRule::EditKeepsGateways) {
         gateways::preserve_gateway_addresses(pool, fields);
@@ -218,6 +221,9 @@ fn keep_former_addresses(
     let used = current_and_former_gateways(pool)
         .filter(|(_, role)| !is_replaced || *role == GatewayRole::Current);
     carry_over_former_gateways(store, id, used, spec, fields);
+    if !is_replaced {
+        carry_over_outside_former_ends(store, id, spec, fields);
+    }
     for (index, range) in former.reclaim.iter().enumerate() {
         if !former::drop_former_addresses(&mut spec.exclude, &mut former.dhcp_ranges, *range) {
             return Err(invalid_field_rejection(
@@ -230,9 +236,9 @@ fn keep_former_addresses(
     if store.is_rule_active(VersionedRule::GatewaysAreReserved) {
         fields::validate_pool_fields(spec)?;
         if !has_hosts(store, id) {
-            // The pool has no hosts, so drop the former gateways that lay in a CIDR which this edit removes.
+            // The pool has no hosts, so drop the former addresses that lay in a CIDR which this edit removes.
             let stays = |exclusion: &Exclusion| {
-                excludes_outside_former_gateway(exclusion, &pool.blocks)
+                is_outside_former_address(store, exclusion, &pool.blocks)
                     || !pool
                         .spec
                         .exclude
@@ -240,7 +246,7 @@ fn keep_former_addresses(
                         .any(|old| is_same_entry(old, exclusion))
             };
             spec.exclude.retain(|exclusion| {
-                !excludes_outside_former_gateway(exclusion, &fields.blocks) || stays(exclusion)
+                !is_outside_former_address(store, exclusion, &fields.blocks) || stays(exclusion)
             });
         }
     }
@@ -429,7 +435,7 @@ fn pool_edit_commit(txn: &mut Txn<'_>, edited: ValidatedPoolEdit) -> Result<(), 
         refresh_exhaustion_below(txn, Vec::from([id]));
     }
     if had_dhcp_clients {
-        former_gateways_expire(txn, id);
+        outside_former_addresses_expire(txn, id);
     }
     Ok(())
 }

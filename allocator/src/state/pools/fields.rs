@@ -8,15 +8,15 @@ use crate::planted_bugs::{Bug, planted};
 use crate::record::{GatewayRolesByAddress, Pool, PoolBlock};
 use crate::state::layout;
 use crate::state::layout::{
-    DefaultClaimMode, RESERVATIONS_MAX, ReservedBlocks, default_claim_mode,
-    excludes_outside_former_gateway, is_positional_gateway, shortest_prefix_length,
+    DefaultClaimMode, RESERVATIONS_MAX, ReservedBlocks, default_claim_mode, is_positional_gateway,
+    shortest_prefix_length,
 };
 use crate::state::validation::{
     FieldProblems, count_limit_check, format_block_list, invalid_field_rejection,
 };
 use crate::types::{
-    Address, ChildBlock, EndReservations, Family, Gateway, Name, PoolCidr, PoolSource, PoolSpec,
-    Prefix, Rejection, SPACE_DEFAULT, Strategy, address_number, len_to_u64,
+    Address, ChildBlock, EndReservations, Exclusion, Family, Gateway, Name, PoolCidr, PoolSource,
+    PoolSpec, Prefix, Rejection, SPACE_DEFAULT, Strategy, address_number, len_to_u64,
 };
 
 use super::constraints::check_family_matches_pool;
@@ -413,12 +413,13 @@ impl PrefixLengthBounds {
     }
 }
 
-/// Validates a pool's exclusions, and returns the blocks that it reserves. `gateways` is `None` before state version 5,
-/// when every exclusion had to lie in the pool.
+/// Validates a pool's exclusions, and returns the blocks that it reserves. `gateways` is `None` before state version 5.
+/// An exclusion must lie in the pool, unless `may_lie_outside` accepts it.
 pub(super) fn validated_reserved_blocks(
     spec: &PoolSpec,
     fields: &ResolvedPoolFields,
     gateways: Option<&GatewayRolesByAddress>,
+    may_lie_outside: impl Fn(&Exclusion) -> bool,
 ) -> Result<ReservedBlocks, Rejection> {
     for (place, exclusion) in spec.exclude.iter().enumerate() {
         check_family_matches_pool(
@@ -433,9 +434,9 @@ pub(super) fn validated_reserved_blocks(
             address_number(exclusion.first),
             address_number(exclusion.last),
         );
-        let is_former =
-            gateways.is_some() && excludes_outside_former_gateway(exclusion, &fields.blocks);
-        if !is_former && !layout::is_range_within_blocks(&fields.blocks, first, last) {
+        if !may_lie_outside(exclusion)
+            && !layout::is_range_within_blocks(&fields.blocks, first, last)
+        {
             let allowed = format!("addresses inside {}", format_block_list(&fields.blocks));
             problems.add(
                 &format_args!("exclude[{place}]"),

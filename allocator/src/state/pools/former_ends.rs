@@ -4,9 +4,11 @@
 //! **if an edit or a change of the plan would let a pool choose an end of a subnet that is in use, the pool reserves
 //! that end as a former address.** Nothing is stored for each claim, so [`is_subnet_in_use`] decides from the pools.
 //!
-//! There are three exceptions. A pool with `allAddresses` reserves nothing. An end that was not protected before, as in
-//! a pool with neither a gateway nor `usableOnly`, is not protected afterwards. And a pool does not remember an end
-//! that lies outside its CIDRs.
+//! There are two exceptions. A pool with `allAddresses` reserves nothing. And an end that was not protected before, as
+//! in a pool with neither a gateway nor `usableOnly`, is not protected afterwards.
+//!
+//! A pool with hosts also lists a former end that lies outside its CIDRs, so that it reserves the address if it grows
+//! again. No other pool reserves that address: in a site, it would block the space that a shrinking subnet gives back.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -22,7 +24,7 @@ use crate::types::{Address, Exclusion, PoolSpec, Prefix, Range};
 
 use super::fields::ResolvedPoolFields;
 use super::former::former_address_exclusion;
-use super::gateways::has_hosts;
+use super::gateways::{has_host_in_overlap, has_hosts};
 use super::skipped::exclude_widened_subnet_ends;
 
 /// Adds the former ends that a changed pool must reserve to its exclusions. `spec`, `fields` and `parent` describe the
@@ -50,12 +52,17 @@ pub(crate) fn keep_former_subnet_ends(
         let single = Prefix::single(address);
         source_pools().any(|source| source.leased_range_overlapping(single).is_some())
     };
+    let to_entry = |(end, kind)| (end, former_address_exclusion(store, end, kind));
     let mut former: BTreeMap<Address, Exclusion> = BTreeMap::new();
     for (source_id, source) in sources.iter().zip(source_pools()) {
         let changed_blocks = source.blocks.iter().filter(|old| {
             changed.inherits_protection(source, old) && !changed.retains_subnet_of(old)
         });
         for old in changed_blocks {
+            if changed.gets_hosts_of(store, *source_id, old) {
+                let outside = unusable_addresses(old.subnet).filter(|(end, _)| changed.lacks(*end));
+                former.extend(outside.map(to_entry));
+            }
             // Skipping an end is not enough for a part of a split. The subnet's hosts may be in another part, so a later
             // edit of this part would not find the subnet in use.
             let is_part = !sources.contains(&id)
@@ -68,9 +75,7 @@ pub(crate) fn keep_former_subnet_ends(
                 .filter(|(end, _)| is_part || !changed.skips(*end))
                 .peekable();
             if ends.peek().is_some() && is_subnet_in_use(store, *source_id, old, &fields.blocks) {
-                former.extend(
-                    ends.map(|(end, kind)| (end, former_address_exclusion(store, end, kind))),
-                );
+                former.extend(ends.map(to_entry));
             }
         }
     }
@@ -83,6 +88,27 @@ pub(crate) fn keep_former_subnet_ends(
         }
     }
     spec.exclude.extend(former.into_values());
+}
+
+/// Lists the former ends of the pool `source` that lie outside a changed pool, if that pool gets hosts of `source`.
+pub(crate) fn carry_over_outside_former_ends(
+    store: &Store,
+    source: PoolId,
+    spec: &mut PoolSpec,
+    fields: &ResolvedPoolFields,
+) {
+    if !store.is_rule_active(VersionedRule::ChangedSubnetsKeepTheirEnds) {
+        return;
+    }
+    let (changed, before) = (ChangedPool { spec, fields }, store.pool(source));
+    let outside: BTreeMap<Address, Exclusion> = (before.spec.exclude.iter())
+        .filter(|listed| is_former_end_exclusion(listed) && changed.lacks(listed.first))
+        .map(|listed| (listed.first, listed.clone()))
+        .collect();
+    let gets_hosts = |old| changed.gets_hosts_of(store, source, old);
+    if !outside.is_empty() && before.blocks.iter().any(gets_hosts) {
+        spec.exclude.extend(outside.into_values());
+    }
 }
 
 /// A pool as it will be after a change.
@@ -99,8 +125,25 @@ impl ChangedPool<'_> {
                 && block.gateway != Some(address)
                 && !(self.is_usable_only() && is_end_of(block.subnet, address))
         };
-        let excludes = |exclusion: &Exclusion| exclusion.range().overlaps(Range::single(address));
-        self.fields.blocks.iter().any(is_unreserved_in) && !self.spec.exclude.iter().any(excludes)
+        self.fields.blocks.iter().any(is_unreserved_in) && !self.excludes(address)
+    }
+
+    /// Whether the address lies outside the pool, and the pool does not list it yet.
+    fn lacks(&self, address: Address) -> bool {
+        let mut blocks = self.fields.blocks.iter();
+        !blocks.any(|block| block.cidr.contains_address(address)) && !self.excludes(address)
+    }
+
+    fn excludes(&self, address: Address) -> bool {
+        let mut exclusions = self.spec.exclude.iter();
+        exclusions.any(|exclusion| exclusion.range().overlaps(Range::single(address)))
+    }
+
+    /// Whether the pool gets a host that lies in the block `old` of the pool `source`.
+    fn gets_hosts_of(&self, store: &Store, source: PoolId, old: &PoolBlock) -> bool {
+        let mut blocks = self.fields.blocks.iter();
+        has_hosts(store, source)
+            && blocks.any(|new| has_host_in_overlap(store, source, old.cidr, new.cidr))
     }
 
     /// Whether the pool does not choose the address, because it is an end of a subnet with a gateway.

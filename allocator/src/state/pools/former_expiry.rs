@@ -1,9 +1,8 @@
-//! Frees former addresses: on request, at the deadline of a former DHCP range, or when the last host of a former gateway is gone.
+//! Frees former addresses: on request, at the deadline of a former DHCP range, or when the last host that used them is gone.
 
 use alloc::sync::Arc;
 
 use crate::record::{Pool, PoolId};
-use crate::state::layout::excludes_outside_former_gateway;
 use crate::state::store::pool_limit::is_within_pool_limit;
 use crate::state::store::txn::Txn;
 use crate::types::{Exclusion, Range, Rejection};
@@ -12,6 +11,7 @@ use super::dhcp::check_dhcp_ranges;
 use super::former::{commit_former_addresses, drop_former_addresses, pool_change_commit};
 use super::gateway_reservations::{pools_containing_address, sync_gateway_reservations};
 use super::gateways::has_hosts;
+use super::reserved::is_outside_former_address;
 
 /// Frees the former addresses in a block that the pool reserves.
 pub(crate) fn reclaim_former_addresses(
@@ -42,12 +42,12 @@ pub(crate) fn expire_former_dhcp_ranges(txn: &mut Txn<'_>, id: PoolId, due_ms: u
 fn commit_freed_addresses(txn: &mut Txn<'_>, id: PoolId, after: Pool) {
     commit_former_addresses(txn, id, after);
     sync_gateway_reservations(txn);
-    former_gateways_expire(txn, id);
+    outside_former_addresses_expire(txn, id);
 }
 
-/// Drops the former gateways that lie outside a pool, once its last host has gone. A closed pool keeps them, because
+/// Drops the former addresses that lie outside a pool, once its last host has gone. A closed pool keeps them, because
 /// its hosts have yet to be recovered.
-pub(crate) fn former_gateways_expire(txn: &mut Txn<'_>, id: PoolId) {
+pub(crate) fn outside_former_addresses_expire(txn: &mut Txn<'_>, id: PoolId) {
     let store = txn.store();
     let pool = store.pool(id);
     // If the caller's role is limited to some pools, keep a former gateway that a pool outside that limit reserves.
@@ -59,7 +59,7 @@ pub(crate) fn former_gateways_expire(txn: &mut Txn<'_>, id: PoolId) {
             .is_some_and(|id| is_within_pool_limit(store, txn.pool_limit(), *id))
     };
     let is_outside = |exclusion: &Exclusion| {
-        excludes_outside_former_gateway(exclusion, &pool.blocks)
+        is_outside_former_address(store, exclusion, &pool.blocks)
             && (txn.pool_limit().is_none() || may_free(exclusion))
     };
     if has_hosts(store, id) || pool.is_closed() || !pool.spec.exclude.iter().any(is_outside) {

@@ -160,7 +160,7 @@ pub(crate) fn has_hosts(store: &Store, id: PoolId) -> bool {
 }
 
 /// Whether the pool has a host in the part that two blocks have in common.
-fn has_host_in_overlap(store: &Store, id: PoolId, own: Prefix, other: Prefix) -> bool {
+pub(super) fn has_host_in_overlap(store: &Store, id: PoolId, own: Prefix, other: Prefix) -> bool {
     let part = if own.contains(other) { other } else { own };
     if own.overlaps(other) && store.pool(id).leased_range_overlapping(part).is_some() {
         return true;

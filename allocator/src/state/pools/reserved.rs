@@ -9,14 +9,17 @@ use core::ops::ControlFlow;
 
 use ipam_types::prefix_set::subtract_blocks;
 
-use crate::record::{Allocation, AllocationId, GatewayRolesByAddress, Holder, PoolId};
+use crate::record::{Allocation, AllocationId, GatewayRolesByAddress, Holder, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
-use crate::state::layout::{RESERVATIONS_MAX, ReservedBlocks, pool_reserved_blocks};
+use crate::state::layout::{
+    RESERVATIONS_MAX, ReservedBlocks, is_former_end_exclusion, is_former_gateway_exclusion,
+    pool_reserved_blocks,
+};
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::count_limit_check;
 use crate::state::views::allocation_view;
-use crate::types::{Address, Phase, PoolSpec, Prefix, Rejection, len_to_u64};
+use crate::types::{Address, Exclusion, Phase, PoolSpec, Prefix, Rejection, len_to_u64};
 
 use super::constraints::check_block_in_pool;
 use super::fields;
@@ -33,7 +36,25 @@ pub(crate) fn validate_blocks_to_reserve(
         spec,
         fields,
         Some(gateways).filter(|_| store.is_rule_active(VersionedRule::GatewaysAreReserved)),
+        |exclusion| is_outside_former_address(store, exclusion, &fields.blocks),
     )
+}
+
+/// Whether an exclusion is a former address that a pool may list although it lies outside the pool's `blocks`: a
+/// former gateway or, from state version 8 on, the end of a former subnet.
+pub(super) fn is_outside_former_address(
+    store: &Store,
+    exclusion: &Exclusion,
+    blocks: &[PoolBlock],
+) -> bool {
+    let may_lie_outside = (is_former_gateway_exclusion(exclusion)
+        && store.is_rule_active(VersionedRule::GatewaysAreReserved))
+        || (is_former_end_exclusion(exclusion)
+            && store.is_rule_active(VersionedRule::ChangedSubnetsKeepTheirEnds));
+    may_lie_outside
+        && !blocks
+            .iter()
+            .any(|block| block.cidr.contains_address(exclusion.first))
 }
 
 /// The blocks to reserve for a pool's exclusions: all parts that are not already allocated.

@@ -145,6 +145,40 @@ fn a_routed_part_without_hosts_keeps_the_broadcast_address_of_its_sibling() {
 }
 
 #[test]
+fn a_pool_that_regains_a_former_broadcast_address_reserves_it() {
+    for (pool, loss) in [
+        ("p", "resize p {'prefixLength':30}"),
+        (
+            "p",
+            "resize p {'prefixLength':30}\nedit p {'exclude':['10.1.0.0']}",
+        ),
+        (
+            "p-1",
+            "split p {'prefixLength':30,'routed':true}\ndelete p-2",
+        ),
+    ] {
+        check_broadcast_address_is_kept(
+            pool,
+            &format!("{SUBNET_WITH_HOST}\n{loss}\nresize {pool} {{'prefixLength':28}}"),
+        );
+    }
+}
+
+#[test]
+fn a_former_broadcast_address_outside_the_pool_blocks_nothing_and_goes_with_the_last_host() {
+    check(
+        "pool site {'cidrs':['10.1.0.0/24']}
+        pool p {'parent':'site','prefixLength':28,'gateway':'first','usableOnly':true}
+        claim a {'pool':'p'}
+        resize p {'prefixLength':29}
+        show p => /status/formerAddresses=[{'addresses':'10.1.0.15','was':'BroadcastAddress'}]
+        pool next {'parent':'site','prefixLength':29} => 10.1.0.8/29
+        release a
+        show p => !10.1.0.15",
+    );
+}
+
+#[test]
 fn a_pool_that_loses_its_gateway_keeps_the_broadcast_address_of_its_hosts() {
     check_broadcast_address_is_kept(
         "p",

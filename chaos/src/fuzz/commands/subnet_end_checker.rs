@@ -122,17 +122,19 @@ impl ToldEnd {
         }
     }
 
-    /// Replaces each guard by the pool that has its name or alias and the address. A pool that no longer has the
-    /// address, or is not in the host's space, stops being a guard.
+    /// Replaces each guard by the pool that has its name or alias and either the address or the host. A pool that has
+    /// neither, or is not in the host's space, stops being a guard.
     fn follow_guards(&mut self, pools: &[PoolView], host: &ClaimView) {
         let single = Prefix::single(self.address);
         let space = space_of(host, pools);
         let succeeds_guard = |pool: &&PoolView| {
+            let has_host = (&pool.spec.tenant, &pool.spec.name) == (&host.pool_tenant, &host.pool);
+            let part = if has_host { host.block } else { single };
             let has_name = |(tenant, name): &(Name, Name)| {
-                pool.spec.tenant == *tenant && pool.spec.matches_name_or_alias(name, single)
+                pool.spec.tenant == *tenant && pool.spec.matches_name_or_alias(name, part)
             };
             Some(&pool.space) == space
-                && pool.cidrs.iter().any(|block| block.cidr.contains(single))
+                && pool.cidrs.iter().any(|block| block.cidr.contains(part))
                 && self.guards.iter().any(has_name)
         };
         self.guards = pools.iter().filter(succeeds_guard).map(pool_key).collect();

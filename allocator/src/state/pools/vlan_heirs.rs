@@ -65,16 +65,11 @@ impl<'s> PoolsAfterChange<'s> {
     /// existing duplicates stay.
     pub(super) fn new_heir_conflicts(&self) -> Vec<HeirConflict<'s>> {
         let index = &self.store.index().vlans;
-        let may_bring_id_into_domain = |(_, pool): &(&PoolId, &WrittenPool<'s>)| {
-            let domain_before = pool.before.map(|before| self.vlan_before(before).1);
-            let domain = effective_vlan_domain(self.lineage(pool.after));
-            pool.after.spec.vlan.domain.is_some() || domain_before.is_some_and(|was| was != domain)
-        };
-        let arriving = self.written.iter().filter(may_bring_id_into_domain);
-        let candidates = (index.possible_heirs_of(self.tenant)).chain(arriving.map(|(id, _)| *id));
+        let candidates = (index.possible_heirs_of(self.tenant)).chain(self.written.keys().copied());
+        let all_heirs = candidates.filter_map(|id| self.as_heir(id));
         // Heirs with the same source and the same VLAN before have the same conflicts, so keep only one of them.
         let mut heirs_by_vlan: BTreeMap<_, BTreeMap<_, VlanUser<'s>>> = BTreeMap::new();
-        for heir in candidates.filter_map(|id| self.as_heir(id)) {
+        for heir in all_heirs.filter(|heir| self.brings_id_into_domain(heir)) {
             let heirs = heirs_by_vlan.entry((heir.vlan, heir.domain)).or_default();
             let kind = (heir.source, self.former_vlan_of(&heir));
             heirs.entry(kind).or_insert(heir);
@@ -101,6 +96,18 @@ impl<'s> PoolsAfterChange<'s> {
             }
         }
         conflicts
+    }
+
+    /// Whether an heir is the top of its domain, or is written and comes from another domain. Any other heir only
+    /// repeats an ID that its parent has given to the domain.
+    fn brings_id_into_domain(&self, heir: &VlanUser<'s>) -> bool {
+        let parent_domain = effective_vlan_domain(self.lineage(self.pool(heir.pool)).skip(1));
+        let before = self
+            .written
+            .get(&heir.pool)
+            .and_then(|written| written.before);
+        parent_domain != Some(heir.domain)
+            || before.is_some_and(|before| self.vlan_before(before).1 != Some(heir.domain))
     }
 
     /// Returns the pool's ID, domain and source if it is an heir. No pool is an heir before state version 8.

@@ -88,6 +88,9 @@ pub(super) fn check_inherited_vlans(
         let (Some(id), None) = (heir.vlan.id, heir.spec.own_vlan()) else {
             continue;
         };
+        if parent_of(after, heir).is_some_and(|parent| parent.vlan.domain == heir.vlan.domain) {
+            continue;
+        }
         let source = vlan_source(after, heir);
         if source.spec.tenant == heir.spec.tenant && source.vlan.domain == heir.vlan.domain {
             continue;
@@ -153,17 +156,23 @@ pub(super) fn check_merge_keeps_vlans(
 
 /// The pool that sets a pool's ID: the pool itself or an ancestor.
 fn vlan_source<'p>(pools: &'p [PoolView], pool: &'p PoolView) -> &'p PoolView {
-    let PoolSource::Child { parent, .. } = &pool.spec.source else {
-        return pool;
-    };
-    let tenant = parent.tenant.as_ref().unwrap_or(&pool.spec.tenant);
-    let parent = pools
-        .iter()
-        .find(|it| (&it.spec.tenant, &it.spec.name) == (tenant, &parent.name));
-    match parent {
+    match parent_of(pools, pool) {
         Some(parent) if pool.spec.own_vlan().is_none() => vlan_source(pools, parent),
         _ => pool,
     }
+}
+
+fn parent_of<'p>(pools: &'p [PoolView], pool: &PoolView) -> Option<&'p PoolView> {
+    let PoolSource::Child { parent, .. } = &pool.spec.source else {
+        return None;
+    };
+    let key = (
+        parent.tenant.as_ref().unwrap_or(&pool.spec.tenant),
+        &parent.name,
+    );
+    pools
+        .iter()
+        .find(|other| (&other.spec.tenant, &other.spec.name) == key)
 }
 
 fn holder_counts(pools: &[PoolView]) -> BTreeMap<(&Name, u16, Option<&Name>), usize> {

@@ -110,7 +110,7 @@ async fn sheet_reports_an_id_that_a_domain_inherits() -> Result<()> {
         &terminal,
         "
         import s.csv --dry-run | 0 | pool site has VLAN 100 in domain berlin, so pool apart does not get it
-        import s.csv | 0 | pool far has VLAN 100 in domain bonn; pool east inherits that ID from pool campus",
+        import s.csv | 0 | pool far has VLAN 100 in domain bonn; pool east would inherit that ID from pool campus",
     )?;
     assert_eq!(
         vlans(&terminal)?,

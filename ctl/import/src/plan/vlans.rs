@@ -104,6 +104,7 @@ impl VlanPlan {
         if row.origin.has_derived_name() && pool.vlan_domain == inherited {
             pool.vlan_domain = None;
         }
+        let sets_domain = pool.vlan_domain.is_some() && pool.vlan_domain != inherited;
         let domain = pool.vlan_domain.clone().or(inherited);
         let is_copy = row.origin.export.is_some() || row.origin.terraform.is_some();
         let warning = match (&pool.vlan, requested_id(pool), &domain) {
@@ -141,7 +142,6 @@ impl VlanPlan {
             domain,
             vlan,
         };
-        let sets_domain = pool.vlan_domain.is_some();
         if is_heir && sets_domain {
             warnings.extend(self.settle_inherited_id(pool, &placed, is_copy));
         }
@@ -188,7 +188,7 @@ impl VlanPlan {
     }
 
     /// Shares the ID that a new pool inherits, if the domain that the pool sets has that ID from another pool. The
-    /// server would refuse the pool otherwise. Returns a warning if the other pool is unrelated.
+    /// server would refuse the pool otherwise, unless it is a copy. Returns the warning.
     fn settle_inherited_id(
         &self,
         pool: &mut PoolCreate,
@@ -200,12 +200,19 @@ impl VlanPlan {
             return None;
         }
         let other = self.other_holder(domain, *id, source)?;
-        if !is_copy {
-            pool.vlan = Some(VlanRequest::Shared(*id));
+        let (name, taken) = (
+            &pool.name,
+            format!("pool {other} has VLAN {id} in domain {domain}"),
+        );
+        if is_copy {
+            return (!self.is_holder_stated(domain, *id)).then(|| {
+                format!("{taken}; pool {name} inherits that ID from pool {source}, and shares it")
+            });
         }
-        (!self.is_holder_stated(domain, *id)).then(|| {
-            format!("pool {other} has VLAN {id} in domain {domain}; pool {} inherits that ID from pool {source}, and shares it", pool.name)
-        })
+        pool.vlan = Some(VlanRequest::Shared(*id));
+        Some(format!(
+            "{taken}; pool {name} would inherit that ID from pool {source}, so it gets it as its own, shared ID"
+        ))
     }
 
     /// Returns a pool of the domain that has the ID, but not from the pool `source`.

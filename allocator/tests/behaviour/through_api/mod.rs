@@ -11,6 +11,7 @@ mod returns;
 mod routers;
 mod script;
 mod skipped;
+mod statuses;
 mod vlans;
 
 use allocator::State;

@@ -207,7 +207,7 @@ pub(crate) struct PoolEdit {
     /// Never allocate this CIDR, address or range FIRST-LAST; may be repeated; replaces the current list
     #[arg(long, conflicts_with = "exclude_nothing", value_name = "ADDRESSES")]
     pub(crate) exclude: Vec<String>,
-    /// Remove all exclusions
+    /// Remove all exclusions, which also frees former gateway, network and broadcast addresses
     #[arg(long)]
     pub(crate) exclude_nothing: bool,
     /// Leave this CIDR or range FIRST-LAST to a DHCP server; may be repeated; replaces the current list
@@ -219,7 +219,7 @@ pub(crate) struct PoolEdit {
     /// How long the addresses that leave a DHCP range stay reserved; use the longest lease [default: until --reclaim]
     #[arg(long, requires = "dhcp", value_parser = duration::<u32>, value_name = "DURATION")]
     pub(crate) dhcp_grace: Option<u32>,
-    /// Free the former DHCP addresses and gateways in this CIDR, address or range FIRST-LAST; may be repeated
+    /// Free the former DHCP, gateway, network and broadcast addresses in this CIDR, address or range FIRST-LAST; may be repeated
     #[arg(long, value_name = "ADDRESSES")]
     pub(crate) reclaim: Vec<String>,
     /// On-link prefix that holders configure; none: the CIDR itself

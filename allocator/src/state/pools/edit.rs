@@ -36,7 +36,9 @@ use super::delete::first_holders_in_cidrs;
 use super::dhcp::{check_dhcp_ranges_avoid_children, former_ranges_after_edit};
 use super::fields::{PrefixLengthBounds, ResolvedPoolFields};
 use super::former::{former_address_exclusion, resolve_former_addresses};
-use super::former_ends::{carry_over_outside_former_ends, keep_former_subnet_ends};
+use super::former_ends::{
+    carry_over_outside_former_ends, is_former_end_of_children, keep_former_subnet_ends,
+};
 use super::former_expiry::outside_former_addresses_expire;
 use super::gateway_holders::check_derived_gateways;
 use super::gateway_reservations::{check_gateway_reservation_access, sync_gateway_reservations};
@@ -239,6 +241,7 @@ fn keep_former_addresses(
             // The pool has no hosts, so drop the former addresses that lay in a CIDR which this edit removes.
             let stays = |exclusion: &Exclusion| {
                 is_outside_former_address(store, exclusion, &pool.blocks)
+                    || is_former_end_of_children(store, id, exclusion)
                     || !pool
                         .spec
                         .exclude

@@ -2,13 +2,14 @@
 //!
 //! A host keeps the mask that it was told, so it cannot reach another host at an end of that subnet. The rule is:
 //! **if an edit or a change of the plan would let a pool choose an end of a subnet that is in use, the pool reserves
-//! that end as a former address.** Nothing is stored for each claim, so [`is_subnet_in_use`] decides from the pools.
+//! that end as a former address.** Nothing is stored for each claim, so the pools must tell whether a subnet is in use.
 //!
 //! There are two exceptions. A pool with `allAddresses` reserves nothing. And an end that was not protected before, as
 //! in a pool with neither a gateway nor `usableOnly`, is not protected afterwards.
 //!
-//! A pool with hosts also lists a former end that lies outside its CIDRs, so that it reserves the address if it grows
-//! again. No other pool reserves that address: in a site, it would block the space that a shrinking subnet gives back.
+//! A pool with hosts, in itself or below it, also lists a former end that lies outside its CIDRs, so that it reserves
+//! the address if it grows again. No other pool reserves that address: in a site, it would block the space that a
+//! shrinking subnet gives back.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -52,30 +53,32 @@ pub(crate) fn keep_former_subnet_ends(
         let single = Prefix::single(address);
         source_pools().any(|source| source.leased_range_overlapping(single).is_some())
     };
-    let to_entry = |(end, kind)| (end, former_address_exclusion(store, end, kind));
     let mut former: BTreeMap<Address, Exclusion> = BTreeMap::new();
     for (source_id, source) in sources.iter().zip(source_pools()) {
         let changed_blocks = source.blocks.iter().filter(|old| {
             changed.inherits_protection(source, old) && !changed.retains_subnet_of(old)
         });
         for old in changed_blocks {
-            if changed.gets_hosts_of(store, *source_id, old) {
-                let outside = unusable_addresses(old.subnet).filter(|(end, _)| changed.lacks(*end));
-                former.extend(outside.map(to_entry));
-            }
             // Skipping an end is not enough for a part of a split. The subnet's hosts may be in another part, so a later
             // edit of this part would not find the subnet in use.
-            let is_part = !sources.contains(&id)
-                && fields
-                    .blocks
-                    .iter()
-                    .any(|new| new.subnet != old.subnet && old.subnet.contains(new.subnet));
-            let mut ends = unusable_addresses(old.subnet)
-                .filter(|(end, _)| changed.has_unreserved(*end) && !is_leased(*end))
-                .filter(|(end, _)| is_part || !changed.skips(*end))
-                .peekable();
-            if ends.peek().is_some() && is_subnet_in_use(store, *source_id, old, &fields.blocks) {
-                former.extend(ends.map(to_entry));
+            let is_narrower =
+                |new: &PoolBlock| new.subnet != old.subnet && old.subnet.contains(new.subnet);
+            let is_part = !sources.contains(&id) && fields.blocks.iter().any(is_narrower);
+            for (end, kind) in unusable_addresses(old.subnet) {
+                let is_used_below = || has_descendant_using(store, *source_id, old.subnet, end);
+                let is_needed = if changed.lacks(end) {
+                    changed.gets_hosts_of(store, *source_id, old)
+                        || (changed.gets_child_of(store, *source_id) && is_used_below())
+                } else {
+                    changed.has_unreserved(end)
+                        && !is_leased(end)
+                        && (is_part || !changed.skips(end))
+                        && (is_subnet_in_use(store, *source_id, old, &fields.blocks)
+                            || is_used_below())
+                };
+                if is_needed {
+                    former.insert(end, former_address_exclusion(store, end, kind));
+                }
             }
         }
     }
@@ -90,7 +93,8 @@ pub(crate) fn keep_former_subnet_ends(
     spec.exclude.extend(former.into_values());
 }
 
-/// Lists the former ends of the pool `source` that lie outside a changed pool, if that pool gets hosts of `source`.
+/// Lists the former ends of the pool `source` that lie outside a changed pool, if that pool gets hosts or child
+/// pools of `source`.
 pub(crate) fn carry_over_outside_former_ends(
     store: &Store,
     source: PoolId,
@@ -106,9 +110,19 @@ pub(crate) fn carry_over_outside_former_ends(
         .map(|listed| (listed.first, listed.clone()))
         .collect();
     let gets_hosts = |old| changed.gets_hosts_of(store, source, old);
-    if !outside.is_empty() && before.blocks.iter().any(gets_hosts) {
+    if !outside.is_empty()
+        && (before.blocks.iter().any(gets_hosts) || changed.gets_child_of(store, source))
+    {
         spec.exclude.extend(outside.into_values());
     }
+}
+
+/// Whether an exclusion is a former end that the hosts of the pool's children may need. The pool keeps it even if it lies
+/// outside the pool's CIDRs, and the pool itself has no hosts.
+pub(super) fn is_former_end_of_children(store: &Store, id: PoolId, exclusion: &Exclusion) -> bool {
+    store.is_rule_active(VersionedRule::ChangedSubnetsKeepTheirEnds)
+        && is_former_end_exclusion(exclusion)
+        && !store.pool_index(id).usage.children.is_empty()
 }
 
 /// A pool as it will be after a change.
@@ -137,6 +151,15 @@ impl ChangedPool<'_> {
     fn excludes(&self, address: Address) -> bool {
         let mut exclusions = self.spec.exclude.iter();
         exclusions.any(|exclusion| exclusion.range().overlaps(Range::single(address)))
+    }
+
+    /// Whether a child pool of `source` lies in the pool.
+    fn gets_child_of(&self, store: &Store, source: PoolId) -> bool {
+        let children = &store.pool_index(source).usage.children;
+        self.fields.blocks.iter().any(|new| {
+            let first = children.range((new.cidr, 0)..).next();
+            first.is_some_and(|(block, _)| new.cidr.contains(*block))
+        })
     }
 
     /// Whether the pool gets a host that lies in the block `old` of the pool `source`.
@@ -180,8 +203,8 @@ impl ChangedPool<'_> {
     }
 }
 
-/// Whether hosts may have been told the subnet of the block `old` of the pool `id`. That is not so for a site, which
-/// has a gateway rule only so that its child pools inherit it, and whose ends would block the first or last subnet.
+/// Whether hosts outside the pool's descendants may have been told the subnet of its block `old`. That is not so for a
+/// site, which has a gateway rule only so that its child pools inherit it. Its ends would block its first or last subnet.
 fn is_subnet_in_use(store: &Store, id: PoolId, old: &PoolBlock, new_blocks: &[PoolBlock]) -> bool {
     let pool = store.pool(id);
     // The hosts of a subnet that extends beyond the block may be in any pool.
@@ -199,16 +222,22 @@ fn is_subnet_in_use(store: &Store, id: PoolId, old: &PoolBlock, new_blocks: &[Po
         || is_part_of_subnet
         || is_empty_and_widened
         || has_former_end_of_ancestor()
-        || has_descendant_with_hosts_in(store, id, old.subnet)
 }
 
-/// Whether a descendant of the pool has hosts, and a subnet that is `subnet` or has been widened from it.
-fn has_descendant_with_hosts_in(store: &Store, id: PoolId, subnet: Prefix) -> bool {
+/// Whether a descendant of the pool has hosts for which `end` may be an end of their subnet. The descendant then has
+/// that subnet or a wider one, or lists the address as a former end.
+fn has_descendant_using(store: &Store, id: PoolId, subnet: Prefix, end: Address) -> bool {
     let children = |id: PoolId| store.pool_index(id).usage.child_pools.keys().copied();
     let mut open: Vec<PoolId> = children(id).collect();
     while let Some(descendant) = open.pop() {
-        let mut blocks = store.pool(descendant).blocks.iter();
-        if blocks.any(|block| block.subnet.contains(subnet)) && has_hosts(store, descendant) {
+        let pool = store.pool(descendant);
+        let is_listed = |listed: &Exclusion| is_former_end_exclusion(listed) && listed.first == end;
+        let has_end = pool
+            .blocks
+            .iter()
+            .any(|block| block.subnet.contains(subnet))
+            || pool.spec.exclude.iter().any(is_listed);
+        if has_end && has_hosts(store, descendant) {
             return true;
         }
         open.extend(children(descendant));

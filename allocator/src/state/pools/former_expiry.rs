@@ -9,6 +9,7 @@ use crate::types::{Exclusion, Range, Rejection};
 
 use super::dhcp::check_dhcp_ranges;
 use super::former::{commit_former_addresses, drop_former_addresses, pool_change_commit};
+use super::former_ends::is_former_end_of_children;
 use super::gateway_reservations::{pools_containing_address, sync_gateway_reservations};
 use super::gateways::has_hosts;
 use super::reserved::is_outside_former_address;
@@ -60,6 +61,7 @@ pub(crate) fn outside_former_addresses_expire(txn: &mut Txn<'_>, id: PoolId) {
     };
     let is_outside = |exclusion: &Exclusion| {
         is_outside_former_address(store, exclusion, &pool.blocks)
+            && !is_former_end_of_children(store, id, exclusion)
             && (txn.pool_limit().is_none() || may_free(exclusion))
     };
     if has_hosts(store, id) || pool.is_closed() || !pool.spec.exclude.iter().any(is_outside) {

@@ -150,6 +150,18 @@ fn a_pool_that_regains_a_former_broadcast_address_reserves_it() {
         ("p", "resize p {'prefixLength':30}"),
         (
             "p",
+            "insert child {'parent':'p','cidrs':['10.1.0.2/31']}\nresize p {'cidrs':['10.1.0.0/30']}",
+        ),
+        (
+            "p",
+            "insert child {'parent':'p','cidrs':['10.1.0.2/31']}\nedit child {'subnet':'10.1.0.0/30'}",
+        ),
+        (
+            "p",
+            "claim b {'pool':'p','cidr':'10.1.0.3'}\nresize p {'prefixLength':30}\ninsert child {'parent':'p','cidrs':['10.1.0.2/32']}\nrelease b",
+        ),
+        (
+            "p",
             "resize p {'prefixLength':30}\nedit p {'exclude':['10.1.0.0']}",
         ),
         (

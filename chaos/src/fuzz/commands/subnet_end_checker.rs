@@ -128,7 +128,10 @@ impl ToldEnd {
         let single = Prefix::single(self.address);
         let space = space_of(host, pools);
         let succeeds_guard = |pool: &&PoolView| {
-            let has_host = (&pool.spec.tenant, &pool.spec.name) == (&host.pool_tenant, &host.pool);
+            let has_host = pool
+                .cidrs
+                .iter()
+                .any(|block| block.cidr.contains(host.block));
             let part = if has_host { host.block } else { single };
             let has_name = |(tenant, name): &(Name, Name)| {
                 pool.spec.tenant == *tenant && pool.spec.matches_name_or_alias(name, part)

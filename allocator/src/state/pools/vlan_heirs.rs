@@ -47,6 +47,14 @@ pub(crate) struct HeirConflict<'s> {
     pub(crate) other: VlanUser<'s>,
 }
 
+/// The pools of one domain that have their ID from one source.
+struct SourceInDomain<'s> {
+    /// One of those pools, for the rejection's message.
+    user: VlanUser<'s>,
+    /// The IDs and domains that those pools had before the change.
+    former_vlans: BTreeSet<(u16, Option<&'s Name>)>,
+}
+
 impl<'s> PoolsAfterChange<'s> {
     pub(crate) fn pool(&self, id: PoolId) -> &'s Pool {
         let written = self.written.get(&id);
@@ -61,53 +69,46 @@ impl<'s> PoolsAfterChange<'s> {
         heirs.filter(|heir| heir.domain == domain).collect()
     }
 
-    /// The conflicts that the change creates. Two pools that had one ID in one domain before are no new conflict, so
-    /// existing duplicates stay.
+    /// The conflicts that the change creates. Two sources do not conflict if pools that they serve had one ID in one
+    /// domain before. So existing duplicates stay, and a domain that inherits an ID may get further heirs of it.
     pub(super) fn new_heir_conflicts(&self) -> Vec<HeirConflict<'s>> {
         let index = &self.store.index().vlans;
         let candidates = (index.possible_heirs_of(self.tenant)).chain(self.written.keys().copied());
-        let all_heirs = candidates.filter_map(|id| self.as_heir(id));
-        // Heirs with the same source and the same VLAN before have the same conflicts, so keep only one of them.
-        let mut heirs_by_vlan: BTreeMap<_, BTreeMap<_, VlanUser<'s>>> = BTreeMap::new();
-        for heir in all_heirs.filter(|heir| self.brings_id_into_domain(heir)) {
-            let heirs = heirs_by_vlan.entry((heir.vlan, heir.domain)).or_default();
-            let kind = (heir.source, self.former_vlan_of(&heir));
-            heirs.entry(kind).or_insert(heir);
+        let mut heirs_by_vlan: BTreeMap<_, BTreeMap<PoolId, SourceInDomain<'s>>> = BTreeMap::new();
+        for heir in candidates.filter_map(|id| self.as_heir(id)) {
+            let by_source = heirs_by_vlan.entry((heir.vlan, heir.domain)).or_default();
+            let source = by_source
+                .entry(heir.source)
+                .or_insert_with(|| self.source_of(heir));
+            source.former_vlans.extend(self.former_vlan_of(&heir));
         }
         let mut conflicts = Vec::new();
-        for ((vlan, domain), heirs) in heirs_by_vlan {
+        for ((vlan, domain), by_source) in heirs_by_vlan {
             let ids = index.pools_with(self.tenant, vlan);
             let ids: BTreeSet<PoolId> = ids.chain(self.written.keys().copied()).collect();
-            let sources = ids.into_iter().filter_map(|id| self.as_user(id));
-            let mut others: Vec<VlanUser<'s>> = sources
+            let mut others: Vec<SourceInDomain<'s>> = (ids.into_iter())
+                .filter_map(|id| self.as_user(id))
                 .filter(|user| (user.source, user.vlan, user.domain) == (user.pool, vlan, domain))
+                .map(|user| self.source_of(user))
                 .collect();
-            for ((_, former), heir) in heirs {
-                let is_new = |other: &&VlanUser<'s>| {
-                    other.source != heir.source
-                        && (former.is_none() || former != self.former_vlan_of(other))
-                };
-                let new = others.iter().filter(is_new);
+            for inherited in by_source.into_values() {
+                let new = (others.iter())
+                    .filter(|other| other.former_vlans.is_disjoint(&inherited.former_vlans));
                 conflicts.extend(new.map(|other| HeirConflict {
-                    heir,
-                    other: *other,
+                    heir: inherited.user,
+                    other: other.user,
                 }));
-                others.push(heir);
+                others.push(inherited);
             }
         }
         conflicts
     }
 
-    /// Whether an heir is the top of its domain, or is written and comes from another domain. Any other heir only
-    /// repeats an ID that its parent has given to the domain.
-    fn brings_id_into_domain(&self, heir: &VlanUser<'s>) -> bool {
-        let parent_domain = effective_vlan_domain(self.lineage(self.pool(heir.pool)).skip(1));
-        let before = self
-            .written
-            .get(&heir.pool)
-            .and_then(|written| written.before);
-        parent_domain != Some(heir.domain)
-            || before.is_some_and(|before| self.vlan_before(before).1 != Some(heir.domain))
+    fn source_of(&self, user: VlanUser<'s>) -> SourceInDomain<'s> {
+        SourceInDomain {
+            user,
+            former_vlans: self.former_vlan_of(&user).into_iter().collect(),
+        }
     }
 
     /// Returns the pool's ID, domain and source if it is an heir. No pool is an heir before state version 8.

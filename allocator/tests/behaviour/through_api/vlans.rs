@@ -185,6 +185,8 @@ fn an_id_that_a_domain_inherits_is_taken() {
         pool v6 {{'cidrs':['fd00::/64'],'vlanDomain':'site','vlan':{{'sameAs':'a'}}}} => /vlan=100
         pool c {{'parent':'site','prefixLength':24,'labels':{{'vlan':'100'}}}}
         pool repeats {{'parent':'site','prefixLength':24,'vlanDomain':'site'}} => /status/vlan=100
+        pool second {{'parent':'campus','prefixLength':16,'vlanDomain':'site'}}
+        delete second
         pool annex {{'parent':'campus','prefixLength':16,'vlanDomain':'other'}}
         edit site {{'vlan':7}}
         edit v6 {{'vlan':8}}

@@ -75,10 +75,18 @@ pub(super) fn check_inherited_vlans(
             .or(pool.vlan.id.filter(|_| pool.spec.vlan.domain.is_some()))
             .is_some()
     };
+    // The VLANs that the pools of a domain had before, if they now have their ID from the same source as `pool`.
     let former_vlans = |pool: &PoolView| -> Vec<_> {
-        let predecessors = before.iter().filter(|old| {
-            old.spec.tenant == pool.spec.tenant
-                && (old.spec.name == pool.spec.name || pool.spec.alias(&old.spec.name).is_some())
+        let fellows = after.iter().filter(|fellow| {
+            fellow.vlan.domain == pool.vlan.domain
+                && std::ptr::eq(vlan_source(after, fellow), vlan_source(after, pool))
+        });
+        let predecessors = fellows.filter(sets_vlan).flat_map(|fellow| {
+            before.iter().filter(|old| {
+                old.spec.tenant == fellow.spec.tenant
+                    && (old.spec.name == fellow.spec.name
+                        || fellow.spec.alias(&old.spec.name).is_some())
+            })
         });
         predecessors
             .filter_map(|old| Some((old.vlan.id?, &old.vlan.domain)))

@@ -178,7 +178,9 @@ impl VlanPlan {
             pool.name.clone(),
             format!("pool {other} has VLAN {id} in domain {domain}"),
         );
-        if is_copy {
+        // Setting the ID aside would not help a pool that inherits it anyway.
+        let inherited = parent.and_then(|above| above.vlan.as_ref());
+        if is_copy || inherited.is_some_and(|(inherited, _)| *inherited == id) {
             return Some(format!("{taken}; pool {name} shares it"));
         }
         set_aside(pool, id.to_string());
@@ -196,7 +198,11 @@ impl VlanPlan {
         is_copy: bool,
     ) -> Option<String> {
         let (domain, (id, source)) = placed.domain.as_ref().zip(placed.vlan.as_ref())?;
-        if self.pools.get(source)?.domain == placed.domain {
+        let holders = self.holders.get(&(domain.clone(), *id))?;
+        if holders
+            .iter()
+            .any(|name| self.source_of(name) == Some(source))
+        {
             return None;
         }
         let other = self.other_holder(domain, *id, source)?;

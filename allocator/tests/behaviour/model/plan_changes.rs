@@ -27,17 +27,26 @@ fn random_plan_changes_with_live_claims_match_model_at_full_size() {
     run_random_plan_changes(100_000);
 }
 
+/// In the first world, the released block is a /31. In the second, it is a single address.
+#[test]
+fn released_blocks_over_former_subnet_ends_match_model() {
+    run_world(1853);
+    run_world(3589);
+}
+
 fn run_random_plan_changes(changes: u64) {
-    for seed in 0..changes / CHANGES_PER_SIMULATION {
-        let mut world = PlanSimulation::new(seed);
-        while world.changes < CHANGES_PER_SIMULATION {
-            match world.rng.random_range(0..10) {
-                0..=3 => world.random_host_action(),
-                _ => world.apply_random_plan_change(),
-            }
+    (0..changes / CHANGES_PER_SIMULATION).for_each(run_world);
+}
+
+fn run_world(seed: u64) {
+    let mut world = PlanSimulation::new(seed);
+    while world.changes < CHANGES_PER_SIMULATION {
+        match world.rng.random_range(0..10) {
+            0..=3 => world.random_host_action(),
+            _ => world.apply_random_plan_change(),
         }
-        State::verify_snapshot(&world.harness.state.snapshot()).unwrap();
     }
+    State::verify_snapshot(&world.harness.state.snapshot()).unwrap();
 }
 
 struct PlanSimulation {
@@ -88,7 +97,9 @@ impl PlanSimulation {
             None => self.claim_for_new_host(host),
             Some(holder)
                 if holder.is_released
-                    && (self.rng.random_bool(0.3) || self.is_gateway(&holder)) =>
+                    && (self.rng.random_bool(0.3)
+                        || self.is_gateway(&holder)
+                        || self.covers_former_end(&holder)) =>
             {
                 self.harness
                     .ok(Command::AllocationReclaim(AllocationReclaim {
@@ -142,6 +153,16 @@ impl PlanSimulation {
         cidrs
             .filter_map(|one| one.gateway)
             .any(|gateway| holder.block.contains_address(gateway))
+    }
+
+    /// Whether the block covers a former network or broadcast address. Its pool excludes that address, so the holder
+    /// cannot return to the block.
+    fn covers_former_end(&self, holder: &ModelHolder) -> bool {
+        let exclusions = self.harness.pool_view(holder.pool.as_str()).spec.exclude;
+        let mut former_ends = exclusions.iter().filter(|exclusion| {
+            ["former network address", "former broadcast address"].contains(&&*exclusion.reason)
+        });
+        former_ends.any(|exclusion| holder.block.contains_address(exclusion.first))
     }
 
     fn claim_for_new_host(&mut self, host: Name) {

@@ -14,6 +14,7 @@ from .cases import wait
 from .controller_setup import Ipamd
 from .installation import PATIENCE, expect
 from .load_balancer_setup import DUAL, SINGLE, ServiceHistory, Services, addresses, allocated
+from .requests import Failed
 
 POOLS = {"lb": "192.0.2.0/26", "lb-6": "2001:db8::/122", "small": "198.51.100.0/29"}
 FLAGS = [f"--pools={','.join(POOLS)}", "--grace-seconds=1"]
@@ -34,7 +35,10 @@ def run_history(ipamd: Ipamd, clusters: tuple[Services, ...], seed: int, change_
             if len(faults) == 3 and all(churn.done() for churn in churns):
                 break
             faults[fault] += 1
-            _inject(fault, ipamd, choices.choice(clusters), choices.choice(backups[-8:]), choices)
+            try:
+                _inject(fault, ipamd, choices.choice(clusters), choices.choice(backups[-8:]), choices)
+            except Failed as failure:
+                raise Failed(f"{failure}, after the faults {dict(faults)}\n{_diagnosis(ipamd, clusters)}") from failure
             backups.append(ipamd.back_up())
         for churn in churns:
             churn.result()
@@ -64,6 +68,13 @@ def _inject(fault: str, ipamd: Ipamd, cluster: Services, backup: list[str], choi
     for _ in range(choices.choice([1, 2, 2]) * is_killed):
         cluster.start_controller(*FLAGS)
     wait("the recovery ends", lambda: attempt(*end).returncode == 0, 90, 0.2)
+
+
+def _diagnosis(ipamd: Ipamd, clusters: tuple[Services, ...]) -> str:
+    """Why a recovery does not end, and the last lines that the controllers have logged."""
+    outputs = [attempt(*ipamd.command(f"cluster recover {flags}")) for flags in ("--status", "--end --yes --dry-run")]
+    logs = [f"{cluster.name}: {line}\n" for cluster in clusters for line in cluster.log().splitlines()[-10:]]
+    return "".join([*(output.stdout + output.stderr for output in outputs), *logs])
 
 
 def _churn(cluster: Services, choices: random.Random, count: int) -> None:

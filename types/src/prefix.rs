@@ -59,6 +59,17 @@ impl fmt::Display for Family {
 pub struct Prefix(IpNet);
 
 impl Prefix {
+    /// The block that sorts first, `0.0.0.0/0`.
+    pub const FIRST: Self = Self(IpNet::new_assert(
+        Address::V4(core::net::Ipv4Addr::UNSPECIFIED),
+        0,
+    ));
+    /// The block that sorts last: the highest IPv6 address.
+    pub const LAST: Self = Self(IpNet::new_assert(
+        Address::V6(core::net::Ipv6Addr::from_bits(u128::MAX)),
+        128,
+    ));
+
     /// The block of `length` that starts at `address`.
     ///
     /// # Errors

@@ -232,6 +232,23 @@ impl CidrTrie {
         })
     }
 
+    /// Visits the allocations that start inside a block and at or after `first`, by address.
+    pub(crate) fn visit_allocations_inside(
+        &self,
+        nodes: &TrieNodeStore,
+        prefix: Prefix,
+        first: Option<Address>,
+        visit: &mut impl FnMut(u32) -> ControlFlow<()>,
+    ) -> ControlFlow<()> {
+        either!(&self.trie, trie => match trie_start_address(trie, first).zip(FamilyAddress::block_from_prefix(prefix)) {
+            None => ControlFlow::Continue(()),
+            Some((first, block)) => {
+                let first = first.max(block.address);
+                trie.holds(FamilyAddress::nodes(nodes), first, block.last(), &mut |_, allocation| visit(allocation))
+            }
+        })
+    }
+
     /// Visits the maximal free blocks that are wanted, by address.
     pub(crate) fn visit_free_blocks(
         &self,

@@ -148,43 +148,64 @@ fn allocations_are_listed_by_pool_and_address_and_filtered() {
     }
 }
 
+/// The claims `c00000` and so on, in the pool that `pool_of` names for each number. Each claim's owner is its pool.
+fn harness_with_claims(count: u32, pool_of: impl Fn(u32) -> &'static str) -> StateHarness {
+    let mut harness = StateHarness::new();
+    let mut pools = Vec::new();
+    for first in (0..count).step_by(1_000) {
+        let operations = (first..first + 1_000).map(|number| {
+            let pool = pool_of(number);
+            if !pools.contains(&pool) {
+                harness.create_pool(root_pool_spec(pool, &format!("10.{}.0.0/16", pools.len())));
+                pools.push(pool);
+            }
+            Operation::CreateClaim(Box::new(ClaimSpec {
+                owner: Some(parse_owner(pool)),
+                ..claim_request(&format!("c{number:05}"), pool, "")
+            }))
+        });
+        let batch = batch_command(true, operations.collect());
+        harness.ok(batch);
+    }
+    harness
+}
+
+/// The number of items on each page of a list.
+fn page_sizes<T, K>(page: impl Fn(Option<&K>) -> Page<T, K>) -> Vec<usize> {
+    let mut sizes = Vec::new();
+    all_pages(|after| {
+        let page = page(after);
+        sizes.push(page.items.len());
+        page
+    });
+    sizes
+}
+
 #[test]
 fn list_scan_is_bounded_and_resumes_after_last_key() {
-    let mut harness = StateHarness::new();
-    harness.create_pool(root_pool_spec("p", "10.0.0.0/16"));
-    for thousand in 0..5 {
-        let operations = (0..1_000)
-            .map(|number| claim_operation(&format!("c{thousand}-{number:03}"), "p", ""))
-            .collect();
-        harness.ok(batch_command(true, operations));
-    }
-    let last = ClaimFilter {
-        contains: Some(address("10.0.19.135")),
+    let harness = harness_with_claims(5_000, |_| "p");
+    let in_use = ClaimFilter {
+        phase: Some(Phase::InUse),
         ..ClaimFilter::default()
     };
-    let page = |after: Option<&Name>| harness.state.claims(&name(TENANT), &last, after, 10);
-    let first = page(None).unwrap();
-    assert_eq!(
-        (join_claim_names(&first).as_str(), &first.next),
-        ("", &Some(name("c1-999")))
-    );
-    let second = page(first.next.as_ref()).unwrap();
-    assert_eq!(
-        (join_claim_names(&second).as_str(), &second.next),
-        ("", &Some(name("c3-999")))
-    );
-    let third = page(second.next.as_ref()).unwrap();
-    assert_eq!(
-        (join_claim_names(&third).as_str(), third.next),
-        ("c4-999", None)
-    );
+    let page = |after: Option<&Name>| {
+        harness
+            .state
+            .claims(&name(TENANT), &in_use, after, 10)
+            .unwrap()
+    };
+    let first = page(None);
+    assert_eq!((first.items.len(), &first.next), (0, &Some(name("c01999"))));
+    let second = page(first.next.as_ref());
+    assert_eq!(second.next, Some(name("c03999")));
+    assert_eq!(page(second.next.as_ref()).next, None);
     let all = harness
         .state
         .claims(&name(TENANT), &ClaimFilter::default(), None, usize::MAX)
         .unwrap();
     assert_eq!(all.items.len(), 2_000);
     let held = AllocationFilter {
-        contains: Some(address("10.0.19.135")),
+        phase: Some(Phase::InUse),
         ..AllocationFilter::default()
     };
     let page = harness
@@ -195,6 +216,84 @@ fn list_scan_is_bounded_and_resumes_after_last_key() {
         page.next,
         Some(AllocationKey::Own { cidr, .. }) if cidr == parse_cidr("10.0.7.207/32")
     ));
+}
+
+#[test]
+fn filter_with_an_index_returns_no_empty_page_up_to_its_limit_of_candidates() {
+    // The lists reach each pool only after those above it, both by the claims' names and by the pools' names.
+    let harness = harness_with_claims(26_000, |number| match number {
+        0..5_000 => "first",
+        5_000..22_000 => "huge",
+        22_000..25_000 => "large",
+        _ => "small",
+    });
+    let (state, tenant) = (&harness.state, name(TENANT));
+    for (pool, cidr, count, is_indexed) in [
+        ("huge", "10.1.0.0/16", 17_000, false),
+        ("large", "10.2.0.0/16", 3_000, true),
+        ("small", "10.3.0.0/16", 1_000, true),
+    ] {
+        let (within, owner) = (Some(parse_cidr(cidr)), Some(parse_owner(pool)));
+        let claims = |filter: ClaimFilter| {
+            page_sizes(|after| state.claims(&tenant, &filter, after, 500).unwrap())
+        };
+        let allocations = |filter: AllocationFilter| {
+            page_sizes(|after| state.allocations(&tenant, &filter, after, 500).unwrap())
+        };
+        let history =
+            |filter: HistoryFilter| page_sizes(|after| state.history(&filter, after, 500));
+        let of_tenant = || HistoryFilter {
+            tenant: Some(tenant.clone()),
+            ..HistoryFilter::default()
+        };
+        let lists = [
+            claims(ClaimFilter {
+                pool: Some(name(pool)),
+                ..ClaimFilter::default()
+            }),
+            claims(ClaimFilter {
+                within,
+                ..ClaimFilter::default()
+            }),
+            claims(ClaimFilter {
+                owner: owner.clone(),
+                ..ClaimFilter::default()
+            }),
+            allocations(AllocationFilter {
+                within,
+                ..AllocationFilter::default()
+            }),
+            allocations(AllocationFilter {
+                owner: owner.clone(),
+                ..AllocationFilter::default()
+            }),
+            history(HistoryFilter {
+                cidr: within,
+                ..of_tenant()
+            }),
+            history(HistoryFilter {
+                owner,
+                ..of_tenant()
+            }),
+        ];
+        for (list, sizes) in lists.iter().enumerate() {
+            assert_eq!(sizes.iter().sum::<usize>(), count, "{pool}, list {list}");
+            let before_last = &sizes[..sizes.len() - 1];
+            assert!(
+                !is_indexed || !before_last.contains(&0),
+                "{pool}, list {list}: {sizes:?}"
+            );
+        }
+    }
+    let last = ClaimFilter {
+        contains: Some(address("10.3.3.231")),
+        ..ClaimFilter::default()
+    };
+    let page = state.claims(&tenant, &last, None, 10).unwrap();
+    assert_eq!(
+        (join_claim_names(&page).as_str(), page.next),
+        ("c25999", None)
+    );
 }
 
 #[test]

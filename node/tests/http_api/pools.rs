@@ -161,3 +161,20 @@ async fn claim_whose_pool_selector_matches_no_pool_is_rejected() {
     }
     assert_eq!(node.tenant_state("acme").await, before);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lookup_finds_another_space_behind_thousands_of_pools() {
+    let node = TestNode::start().await;
+    node.create_tenant_and_pool("many").await;
+    let create = async |pool: Value| {
+        let created = node.post("/v1/tenants/many/pools", &pool).await;
+        assert_eq!(created.status, 201, "{created:?}");
+    };
+    for third in 0..21 {
+        let pool = |fourth| json!({"name": format!("a-{third}-{fourth}"), "cidrs": [format!("172.16.{third}.{fourth}/32")]});
+        futures::future::join_all((0..100).map(pool).map(&create)).await;
+    }
+    create(json!({"name": "z", "space": "lab", "cidrs": ["192.0.2.0/24"]})).await;
+    let found = node.get("/v1/tenants/many/lookup/192.0.2.7").await;
+    assert_eq!(found.body["elsewhere"][0]["space"], "lab", "{found:?}");
+}

@@ -108,16 +108,13 @@ pub(crate) fn batch_answer_bytes(store: &Store, operations: &[Operation]) -> u64
                     .ok()
                     .map(config)
             }
-            (None, Operation::ReleaseClaim(_)) => {
-                let serial = store.tenant(tenant).serial;
-                Some(
-                    store
-                        .index()
-                        .ended
-                        .newest_by_claim_name(store.tables(), serial, name)?
-                        .history_size_bytes(),
-                )
-            }
+            (None, Operation::ReleaseClaim(_)) => Some(
+                store
+                    .index()
+                    .ended
+                    .newest_by_claim_name(store.tables(), store.tenant(tenant), name)?
+                    .history_size_bytes(),
+            ),
         }
     });
     let bytes = sizes.fold(0, u64::saturating_add);

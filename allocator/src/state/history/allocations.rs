@@ -1,24 +1,29 @@
 //! Lists past and current allocations, from the records of ended allocations and the events that mark their start.
 
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use core::iter;
 use core::ops::ControlFlow;
 
 use crate::record::{
-    Allocation, AllocationId, Claim, EndedAllocation, EndedHolder, Holder, PoolId, TenantId,
+    Allocation, AllocationId, Claim, EndedAllocation, EndedHolder, Holder, Pool, PoolId, TenantId,
 };
 use crate::state::find::{
     LIST_ROWS_EXAMINED_MAX, pool_find, pools_by_name_or_alias, tenant_find_or_reject, tenant_name,
 };
-use crate::state::reads::list::{pools_after, tenants_after};
+use crate::state::reads::list::tenants_after;
+use crate::state::reads::list_allocations::named_pools_after;
 use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
 use crate::state::recovery::{lost_history_error, restore_that_lost, restore_that_lost_time};
 use crate::state::store::Store;
 use crate::state::views::{interned_name, requester_of_event};
 use crate::types::{
-    Address, Asker, Compacted, EndReason, EventId, EventKind, HistoryFilter, HistoryKey,
-    HoldingEnd, HoldingView, Moment, Name, Page, PastError, Phase, Prefix, Succession,
+    Asker, Compacted, EndReason, EventId, EventKind, HistoryFilter, HistoryKey, HoldingEnd,
+    HoldingView, Moment, Name, Page, PastError, Phase, Prefix, Succession,
 };
 
+use super::candidates::{ended_candidates, live_candidates};
 use super::edits::{claim_values, events_of_revision, pool_values, with_earlier_values};
 use super::past_allocations::{
     AllocationRecord, PastAllocation, allocation_at, succession_of_record,
@@ -48,10 +53,7 @@ pub(crate) fn history_list(
         }
         Some(HistoryKey::Held { .. }) => ControlFlow::Continue(()),
     };
-    let held_after = match after {
-        Some(HistoryKey::Held { tenant, pool, cidr }) => Some((tenant, pool, *cidr)),
-        _ => None,
-    };
+    let held_after = after.filter(|key| matches!(key, HistoryKey::Held { .. }));
     let flow = match flow {
         ControlFlow::Continue(()) => list_live_history(store, filter, held_after, &mut builder),
         ControlFlow::Break(()) => flow,
@@ -77,21 +79,27 @@ fn list_ended_history(
 ) -> ControlFlow<()> {
     let ring = &store.tables().ended;
     let after = revision_before(store, filter.since);
-    for number in
-        first.max(ring.partition_point(|ended| ended.gone <= after))..ring.next_sequence_number()
-    {
-        let Some(ended) = ring.get(number) else {
-            break;
-        };
-        if builder.is_full() {
-            return ControlFlow::Break(());
+    let first = first.max(ring.partition_point(|ended| ended.gone <= after));
+    let candidates = |steps_max| {
+        let numbers = ended_candidates(store, filter, steps_max)?.into_iter();
+        let keyed = numbers.map(|number| (HistoryKey::Ended(number), number));
+        Some(keyed.collect())
+    };
+    let item_of = |number| {
+        let ended = ring.get(number)?;
+        ended_allocation_matches(store, ended, filter)
+            .then(|| history_item(store, AllocationRecord::Ended(ended), filter))?
+    };
+    let before_first = first.checked_sub(1).map(HistoryKey::Ended);
+    builder.fill(before_first.as_ref(), candidates, item_of, |builder| {
+        for number in first.max(ring.first_sequence_number())..ring.next_sequence_number() {
+            if builder.is_full() {
+                return ControlFlow::Break(());
+            }
+            builder.add_examined_row(HistoryKey::Ended(number), item_of(number));
         }
-        let item = ended_allocation_matches(store, ended, filter)
-            .then(|| history_item(store, AllocationRecord::Ended(ended), filter))
-            .flatten();
-        builder.add_examined_row(HistoryKey::Ended(number), item);
-    }
-    ControlFlow::Continue(())
+        ControlFlow::Continue(())
+    })
 }
 
 fn ended_allocation_matches(
@@ -140,10 +148,11 @@ fn alias_matches_ended_pool(store: &Store, ended: &EndedAllocation, name: &Name)
     })
 }
 
+/// Adds the current allocations after a key, which is not that of an ended allocation.
 fn list_live_history(
     store: &Store,
     filter: &HistoryFilter,
-    after: Option<(&Name, &Name, Prefix)>,
+    after: Option<&HistoryKey>,
     builder: &mut HistoryPageBuilder,
 ) -> ControlFlow<()> {
     let own = match &filter.tenant {
@@ -153,43 +162,66 @@ fn list_live_history(
         },
         None => None,
     };
+    let position = match after {
+        Some(HistoryKey::Held { tenant, pool, cidr }) => Some((tenant, pool, *cidr)),
+        Some(HistoryKey::Ended(_)) | None => None,
+    };
     // A tenant's allocations in other tenants' pools come last. A key that names another tenant points into that part.
-    let elsewhere = own.and_then(|own| {
-        let (tenant, _, cidr) = after?;
-        (tenant != tenant_name(store, own)).then_some((own, cidr))
-    });
-    if let Some((own, cidr)) = elsewhere {
+    if let Some((own, (tenant, _, cidr))) = own.zip(position)
+        && tenant != tenant_name(store, own)
+    {
         return list_cross_tenant_history(store, own, Some(cidr), filter, builder);
     }
+    let candidates = |steps_max| {
+        let all = own.is_none().then(|| tenants_after(store, None));
+        let tenants = own.into_iter().chain(all.into_iter().flatten());
+        let mut ids = live_candidates(store, tenants, filter, steps_max)?;
+        ids.retain(|id| own.is_none_or(|own| store.pool(store.allocation(*id).pool).tenant == own));
+        Some(
+            ids.into_iter()
+                .map(|id| (live_key(store, id), id))
+                .collect(),
+        )
+    };
+    let item_of = |id| live_item(store, id, filter);
+    builder.fill(after, candidates, item_of, |builder| {
+        scan_live_history(store, own, position, filter, builder)
+    })?;
+    match own {
+        Some(own) => list_cross_tenant_history(store, own, None, filter, builder),
+        None => ControlFlow::Continue(()),
+    }
+}
+
+/// Adds the allocations after a position, pool by pool, from the pools of the tenant `own` or of all tenants.
+fn scan_live_history(
+    store: &Store,
+    own: Option<TenantId>,
+    after: Option<(&Name, &Name, Prefix)>,
+    filter: &HistoryFilter,
+    builder: &mut HistoryPageBuilder,
+) -> ControlFlow<()> {
     let at = after.and_then(|(tenant, pool, cidr)| {
         Some((tenant_find_or_reject(store, tenant).ok()?, pool, cidr))
     });
     let begun =
         at.and_then(|(tenant, pool, cidr)| Some((pool_find(store, tenant, pool)?, Some(cidr))));
     let tenant_begun = match after {
-        Some((tenant, pool, _)) => {
-            let id = tenant_find_or_reject(store, tenant).ok();
-            id.map(|id| (id, Some(pool)))
-        }
+        Some(_) => at.map(|(tenant, pool, _)| (tenant, Some(pool))),
         None => own.map(|tenant| (tenant, None)),
     };
-    let rest = tenant_begun
-        .into_iter()
-        .flat_map(|(tenant, pool)| pools_after(store, tenant, pool));
-    let others = own.is_none().then(|| {
-        let tenants = tenants_after(store, after.map(|(tenant, ..)| tenant));
-        tenants.flat_map(|tenant| pools_after(store, tenant, None))
-    });
-    let pools = rest
-        .chain(others.into_iter().flatten())
-        .map(|pool| (pool, None));
-    for (pool, from) in begun.into_iter().chain(pools) {
+    let others = own
+        .is_none()
+        .then(|| tenants_after(store, after.map(|(tenant, ..)| tenant)));
+    let others = others.into_iter().flatten().map(|tenant| (tenant, None));
+    // Across tenants, the other pools are visited too, because their rows bound the number of tenants on a page.
+    let named = filter.pool.as_ref().filter(|_| own.is_some());
+    let pools = (tenant_begun.into_iter().chain(others))
+        .flat_map(|(tenant, pool)| named_pools_after(store, tenant, named, pool));
+    for (pool, from) in begun.into_iter().chain(pools.map(|pool| (pool, None))) {
         list_pool_history(store, pool, from, filter, builder)?;
     }
-    match own {
-        Some(own) => list_cross_tenant_history(store, own, None, filter, builder),
-        None => ControlFlow::Continue(()),
-    }
+    ControlFlow::Continue(())
 }
 
 /// Adds a tenant's allocations in other tenants' pools, after a block. Stops when the page is full, but never
@@ -202,25 +234,31 @@ fn list_cross_tenant_history(
     builder: &mut HistoryPageBuilder,
 ) -> ControlFlow<()> {
     let after = after.map(|cidr| (cidr, AllocationId::MAX));
+    let mut all = store
+        .index()
+        .cross_tenant
+        .allocations_after(tenant, after)
+        .peekable();
+    let few = (all.peek())
+        .and_then(|_| live_candidates(store, iter::once(tenant), filter, LIST_ROWS_EXAMINED_MAX));
+    let rows: Box<dyn Iterator<Item = (Prefix, AllocationId)>> = match few {
+        None => Box::new(all),
+        Some(ids) => {
+            let elsewhere = ids.into_iter().filter_map(|id| {
+                let allocation = store.allocation(id);
+                (store.pool(allocation.pool).tenant != tenant).then_some((allocation.block, id))
+            });
+            let ordered: BTreeSet<_> = elsewhere.filter(|row| Some(*row) > after).collect();
+            Box::new(ordered.into_iter())
+        }
+    };
     let mut last = None;
-    for (cidr, id) in store.index().cross_tenant.allocations_after(tenant, after) {
+    for (cidr, id) in rows {
         if builder.is_full() && last != Some(cidr) {
             return ControlFlow::Break(());
         }
         last = Some(cidr);
-        let allocation = store.allocation(id);
-        let pool = store.pool(allocation.pool);
-        let passes = passes_optional_filter(filter.space.as_ref(), |space| pool.space == *space)
-            && live_allocation_matches(store, allocation, filter);
-        let item = passes
-            .then(|| history_item(store, AllocationRecord::Live(allocation), filter))
-            .flatten();
-        let key = HistoryKey::Held {
-            tenant: pool.spec.tenant.clone(),
-            pool: pool.spec.name.clone(),
-            cidr,
-        };
-        builder.add_examined_row(key, item);
+        builder.add_examined_row(live_key(store, id), live_item(store, id, filter));
     }
     ControlFlow::Continue(())
 }
@@ -234,66 +272,49 @@ fn list_pool_history(
     builder: &mut HistoryPageBuilder,
 ) -> ControlFlow<()> {
     let pool = store.pool(id);
-    let (tenant, name) = (&pool.spec.tenant, &pool.spec.name);
-    let key = |cidr| HistoryKey::Held {
-        tenant: tenant.clone(),
-        pool: name.clone(),
-        cidr,
-    };
     let may_hold = passes_optional_filter(filter.space.as_ref(), |space| pool.space == *space)
         && passes_optional_filter(filter.pool.as_ref(), |wanted| {
-            name == wanted || pool.spec.alias(wanted).is_some()
+            pool.spec.name == *wanted || pool.spec.alias(wanted).is_some()
         });
-    let tries = &store.pool_index(id).tries;
-    for trie in tries {
-        let block = trie.cidr();
-        if !may_hold || !passes_optional_filter(filter.cidr, |cidr| cidr.overlaps(block)) {
-            continue;
-        }
-        let nodes = &store.index().nodes;
-        let mut visit = |id: AllocationId| {
-            let allocation = store.allocation(id);
-            if after.is_some_and(|after| allocation.block <= after) {
+    if may_hold {
+        let (nodes, first) = (&store.index().nodes, after.map(Prefix::first));
+        (store.pool_index(id)).visit_allocations(nodes, filter.cidr, first, &mut |id| {
+            if after.is_some_and(|after| store.allocation(id).block <= after) {
                 return ControlFlow::Continue(());
             }
             if builder.is_full() {
                 return ControlFlow::Break(());
             }
-            let passes = live_allocation_matches(store, allocation, filter);
-            let item = passes
-                .then(|| history_item(store, AllocationRecord::Live(allocation), filter))
-                .flatten();
-            builder.add_examined_row(key(allocation.block), item);
+            builder.add_examined_row(live_key(store, id), live_item(store, id, filter));
             ControlFlow::Continue(())
-        };
-        let inside = filter.cidr.filter(|cidr| block.contains(*cidr));
-        let around = inside.and_then(|cidr| trie.covering_allocation(nodes, cidr));
-        if let Some(id) = around {
-            visit(id)?;
-            continue;
-        }
-        let first = filter.cidr.map(|cidr| block.first().max(cidr.first()));
-        let first = first.max(after.map(Prefix::first));
-        let mut beyond = false;
-        let flow = trie.visit_allocations_from(nodes, first, &mut |id| {
-            let begins = store.allocation(id).block.first();
-            beyond = filter.cidr.is_some_and(|cidr| begins > cidr.last());
-            if beyond {
-                return ControlFlow::Break(());
-            }
-            visit(id)
-        });
-        if !beyond {
-            flow?;
-        }
+        })?;
     }
     if builder.is_full() {
         return ControlFlow::Break(());
     }
     // The pool counts as a row too, with a key after all of its allocations.
-    let last = Prefix::single(Address::from([u8::MAX; 16]));
-    builder.add_examined_row(key(last), None);
+    builder.add_examined_row(held_key(pool, Prefix::LAST), None);
     ControlFlow::Continue(())
+}
+
+fn live_key(store: &Store, id: AllocationId) -> HistoryKey {
+    let allocation = store.allocation(id);
+    held_key(store.pool(allocation.pool), allocation.block)
+}
+
+fn held_key(pool: &Pool, cidr: Prefix) -> HistoryKey {
+    HistoryKey::Held {
+        tenant: pool.spec.tenant.clone(),
+        pool: pool.spec.name.clone(),
+        cidr,
+    }
+}
+
+/// The history item of a current allocation; `None` if the allocation does not match the filter.
+fn live_item(store: &Store, id: AllocationId, filter: &HistoryFilter) -> Option<HoldingView> {
+    let allocation = store.allocation(id);
+    live_allocation_matches(store, allocation, filter)
+        .then(|| history_item(store, AllocationRecord::Live(allocation), filter))?
 }
 
 fn live_allocation_matches(store: &Store, allocation: &Allocation, filter: &HistoryFilter) -> bool {
@@ -311,15 +332,18 @@ fn live_allocation_matches(store: &Store, allocation: &Allocation, filter: &Hist
         }
         Holder::Reservation { .. } => None,
     };
-    let pool = &store.pool(allocation.pool).spec;
-    passes_optional_filter(filter.cidr, |cidr| cidr.overlaps(allocation.block))
+    let pool = store.pool(allocation.pool);
+    passes_optional_filter(filter.space.as_ref(), |space| pool.space == *space)
+        && passes_optional_filter(filter.cidr, |cidr| cidr.overlaps(allocation.block))
         && passes_optional_filter(filter.pool.as_ref(), |name| {
-            pool.matches_name_or_alias(name, allocation.block)
+            pool.spec.matches_name_or_alias(name, allocation.block)
         })
         && passes_optional_filter(filter.claim.as_ref(), |name| {
             claim.is_some_and(|claim| claim.name == *name)
         })
         && passes_optional_filter(filter.owner.as_ref(), |wanted| owner == Some(wanted))
+        // `history_item` tests the labels of every holder, but only after it has built the view.
+        && claim.is_none_or(|claim| filter.labels.matches(|key| claim.label(key)))
 }
 
 /// Builds the history item of an allocation, with its last and earlier values. Returns `None` for a pool's reservation,

@@ -196,9 +196,8 @@ pub(super) fn records_of_claim<'s>(
         .lifecycle
         .grace_blocks_by_claim_name(tables, tenant, name);
     let live = claim_find(store, tenant, name).into_iter().chain(released);
-    let ended = index
-        .ended
-        .all_by_claim_name(tables, tables.tenant(tenant).serial, name);
+    let record = tables.tenant(tenant);
+    let ended = (index.ended).all_by_claim_name(tables, (record.text, record.serial), name);
     live.map(|id| AllocationRecord::Live(tables.allocation(id)))
         .chain(
             ended

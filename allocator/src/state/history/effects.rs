@@ -220,9 +220,12 @@ impl<'s> EventRef<'s> {
     /// Returns `None` if the event's own allocation is unknown, or if there are more than [`NAMESAKES_MAX`].
     fn namesakes(self, name: &'s Name) -> Option<Vec<AllocationSpan<'s>>> {
         let (store, tables) = (self.store, self.store.tables());
-        let serial = match self.record()? {
-            EventAllocation::Live(_, claim) => tables.tenant(claim.tenant).serial,
-            EventAllocation::Ended(ended) => ended.tenant_serial,
+        let holder_tenant = match self.record()? {
+            EventAllocation::Live(_, claim) => {
+                let tenant = tables.tenant(claim.tenant);
+                (tenant.text, tenant.serial)
+            }
+            EventAllocation::Ended(ended) => (ended.tenant, ended.tenant_serial),
         };
         let tenant = tenant_find_or_reject(store, &interned_name(store, self.event.tenant));
         let live = tenant.into_iter().flat_map(|tenant| {
@@ -233,7 +236,10 @@ impl<'s> EventRef<'s> {
         let live = live.map(|id| tables.allocation(id));
         let live = live
             .filter_map(|allocation| Some(EventAllocation::Live(allocation, allocation.claim()?)));
-        let ended = store.index().ended.all_by_claim_name(tables, serial, name);
+        let ended = store
+            .index()
+            .ended
+            .all_by_claim_name(tables, holder_tenant, name);
         let ended = ended.take_while(|ended| ended.gone >= self.event.revision);
         let mut spans = live
             .chain(ended.map(EventAllocation::Ended))

@@ -132,7 +132,8 @@ pub(crate) fn former_spaces(
         })
     };
     let spaces = index
-        .spaces_of_tenant(tenant)
+        .scopes(Some(tenant))
+        .map(|(_, space)| space)
         .take(LIST_ROWS_EXAMINED_MAX)
         .filter(has_ended);
     let spaces = spaces.map(|space| interned_name(store, space));

@@ -1,6 +1,7 @@
 //! Read-only queries over the retained events: watches, the audit log, allocation history and point-in-time lookups.
 
 pub(super) mod allocations;
+mod candidates;
 pub(super) mod change_log;
 pub(super) mod changes;
 mod edits;

@@ -2,11 +2,10 @@
 //!
 //! Lists are paginated by key. Each call examines a bounded number of rows, so that no reader locks the state for long,
 //! and a page ends once it has [`PAGE_VIEW_BYTES`](crate::types::PAGE_VIEW_BYTES). A page can therefore be short, or
-//! even empty, and still have a continuation key.
+//! even empty, and still have a continuation key. A filtered list takes its rows from [`super::candidates`] if it can.
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
-use alloc::string::ToString;
+use alloc::format;
 use core::ops::ControlFlow;
 
 use crate::ordered_index::IndexKey;
@@ -22,7 +21,10 @@ use crate::types::{
     PoolView, Prefix, Rejection, TenantFilter, TenantView,
 };
 
-use super::list_owned::{claims_via_owner_index, pools_via_owner_index};
+use super::candidates::{
+    Candidates, IndexedFilter, candidate_pools, selected_block, selected_owners,
+};
+use super::list_by_claim::released_blocks_after;
 use super::page::{ListPageBuilder, ListTenantScope, passes_optional_filter};
 
 /// Returns the view of one tenant.
@@ -130,23 +132,24 @@ pub(super) fn list_tenant_pools(
     after: Option<&Name>,
     builder: &mut ListPageBuilder<PoolView, Name>,
 ) -> ControlFlow<()> {
-    let ids: Box<dyn Iterator<Item = PoolId>> = match pools_via_owner_index(store, tenant, filter) {
-        Some(few) => Box::new(few.into_iter().filter(move |id| {
-            let name = &store.pool(*id).spec.name;
-            after.is_none_or(|after| name > after)
-        })),
-        None => Box::new(pools_after(store, tenant, after)),
+    let name_of = |id| store.pool(id).spec.name.clone();
+    let candidates = |steps_max| {
+        let ids = candidate_pools(store, tenant, visibility, filter, steps_max)?;
+        Some(ids.into_iter().map(|id| (name_of(id), id)).collect())
     };
-    for id in ids {
-        if builder.is_full() {
-            return ControlFlow::Break(());
+    let item_of = |id| {
+        pool_matches_filter(store, id, store.pool(id), visibility, filter)
+            .then(|| pool_view(store, id))
+    };
+    builder.fill(after, candidates, item_of, |builder| {
+        for id in pools_after(store, tenant, after) {
+            if builder.is_full() {
+                return ControlFlow::Break(());
+            }
+            builder.add_examined_row(name_of(id), item_of(id));
         }
-        let pool = store.pool(id);
-        let passes = pool_matches_filter(store, id, pool, visibility, filter);
-        let item = passes.then(|| pool_view(store, id));
-        builder.add_examined_row(pool.spec.name.clone(), item);
-    }
-    ControlFlow::Continue(())
+        ControlFlow::Continue(())
+    })
 }
 
 pub(crate) fn pools_after(
@@ -251,36 +254,41 @@ pub(super) fn list_tenant_claims(
     if filter.phase == Some(Phase::Released) {
         return list_tenant_released_claims(store, tenant, visibility, filter, after, builder);
     }
+    let candidates = |steps_max| {
+        let ids = indexed_claim_filter(filter).allocations(store, tenant, visibility, steps_max)?;
+        let active = ids.into_iter().filter_map(|id| {
+            let allocation = store.allocation(id);
+            let claim = allocation.claim().filter(|claim| claim.tenant == tenant)?;
+            (allocation.phase != Phase::Released).then(|| (claim.name.clone(), id))
+        });
+        Some(active.collect())
+    };
+    let item_of = |id| claim_list_item(store, tenant, visibility, filter, id);
+    builder.fill(after, candidates, item_of, |builder| {
+        for (name, id) in active_claims_after(store, tenant, after) {
+            if builder.is_full() {
+                return ControlFlow::Break(());
+            }
+            builder.add_examined_row(name.clone(), item_of(id));
+        }
+        ControlFlow::Continue(())
+    })
+}
+
+/// A tenant's active claims after a name, in order, each with its name.
+pub(super) fn active_claims_after<'s>(
+    store: &'s Store,
+    tenant: TenantId,
+    after: Option<&Name>,
+) -> impl Iterator<Item = (&'s Name, AllocationId)> + use<'s> {
     let key = IndexKey::from_text(u64::from(tenant), after.map_or("", Name::as_str));
-    let ids: Box<dyn Iterator<Item = AllocationId>> =
-        match claims_via_owner_index(store, tenant, filter) {
-            Some(few) => Box::new(few.into_iter().filter(move |id| {
-                let name = store.allocation(*id).claim().map(|claim| &claim.name);
-                after.is_none_or(|after| name > Some(after))
-            })),
-            None => Box::new(
-                store
-                    .index()
-                    .claim_names
-                    .iter_after(key, store.tables().claim_keys()),
-            ),
-        };
-    for id in ids {
-        let allocation = store.allocation(id);
-        let claim = allocation
-            .claim()
-            .expect("the claim index refers to claims");
-        if claim.tenant != tenant {
-            break;
-        }
-        if builder.is_full() {
-            return ControlFlow::Break(());
-        }
-        let item = claim_matches_filter(store, allocation, claim, visibility, filter)
-            .then(|| claim_view(store, allocation, claim));
-        builder.add_examined_row(claim.name.clone(), item);
-    }
-    ControlFlow::Continue(())
+    let names = &store.index().claim_names;
+    let ids = names.iter_after(key, store.tables().claim_keys());
+    ids.map_while(move |id| {
+        let claim = store.allocation(id).claim();
+        let claim = claim.expect("the claim index refers to claims");
+        (claim.tenant == tenant).then_some((&claim.name, id))
+    })
 }
 
 /// Adds a tenant's released claims that still keep their blocks, until the page is full. Several released claims may
@@ -293,25 +301,57 @@ fn list_tenant_released_claims(
     after: Option<&Name>,
     builder: &mut ListPageBuilder<ClaimView, Name>,
 ) -> ControlFlow<()> {
+    // The leading zeros make the keys sort as the generations do.
+    let key_of =
+        |generation: u64| Name::new(&format!("{generation:020}")).expect("a number is a name");
     let after: u64 = after.and_then(|key| key.as_str().parse().ok()).unwrap_or(0);
-    for (generation, id) in store
-        .index()
-        .lifecycle
-        .generations
-        .range(after.saturating_add(1)..)
-    {
-        if builder.is_full() {
-            return ControlFlow::Break(());
-        }
-        let allocation = store.allocation(*id);
-        let claim = allocation.claim().filter(|claim| {
-            claim.tenant == tenant
-                && claim_matches_filter(store, allocation, claim, visibility, filter)
+    let candidates = |steps_max| {
+        let indexed =
+            indexed_claim_filter(filter).allocations(store, tenant, visibility, steps_max);
+        let ids = indexed.or_else(|| {
+            let all = released_blocks_after(store, tenant, "", 0);
+            Candidates::find(steps_max, |found| found.add(all.map(|(.., id)| id)))
+        })?;
+        let released = ids.into_iter().filter_map(|id| {
+            let allocation = store.allocation(id);
+            (allocation.phase == Phase::Released).then(|| (key_of(allocation.generation), id))
         });
-        let key = Name::new(&generation.to_string()).expect("a number is a name");
-        builder.add_examined_row(key, claim.map(|claim| claim_view(store, allocation, claim)));
+        Some(released.collect())
+    };
+    let item_of = |id| claim_list_item(store, tenant, visibility, filter, id);
+    builder.fill(Some(&key_of(after)), candidates, item_of, |builder| {
+        let generations = &store.index().lifecycle.generations;
+        for (generation, id) in generations.range(after.saturating_add(1)..) {
+            if builder.is_full() {
+                return ControlFlow::Break(());
+            }
+            builder.add_examined_row(key_of(*generation), item_of(*id));
+        }
+        ControlFlow::Continue(())
+    })
+}
+
+fn indexed_claim_filter(filter: &ClaimFilter) -> IndexedFilter<'_> {
+    IndexedFilter {
+        owners: selected_owners(filter.owner.as_ref(), filter.owner_prefix.as_ref()),
+        block: selected_block(filter.within, filter.contains),
+        pool: filter.pool.as_ref(),
+        space: filter.space.as_ref(),
     }
-    ControlFlow::Continue(())
+}
+
+/// The view of an allocation's claim; `None` unless the claim is the tenant's and matches the filter.
+fn claim_list_item(
+    store: &Store,
+    tenant: TenantId,
+    visibility: ListTenantScope,
+    filter: &ClaimFilter,
+    id: AllocationId,
+) -> Option<ClaimView> {
+    let allocation = store.allocation(id);
+    let claim = allocation.claim().filter(|claim| claim.tenant == tenant)?;
+    claim_matches_filter(store, allocation, claim, visibility, filter)
+        .then(|| claim_view(store, allocation, claim))
 }
 
 fn claim_matches_filter(

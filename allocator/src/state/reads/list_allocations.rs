@@ -4,17 +4,15 @@ use alloc::boxed::Box;
 use core::ops::ControlFlow;
 
 use crate::record::{Allocation, AllocationId, Claim, Holder, Pool, PoolId, TenantId};
-use crate::state::find::{
-    containment_chains, pool_find, pools_by_name_or_alias, tenant_find_or_reject, tenant_name,
-};
+use crate::state::find::{containment_chains, pool_find, tenant_find_or_reject};
 use crate::state::store::Store;
 use crate::state::views::allocation_view;
 use crate::types::{
-    Address, AllocationFilter, AllocationKey, AllocationView, Name, Page, Prefix, Rejection,
+    AllocationFilter, AllocationKey, AllocationView, Name, Page, Prefix, Rejection,
 };
 
+use super::candidates::{IndexedFilter, pools_named, selected_block, selected_owners};
 use super::list::{block_matches_filter, owner_matches_filter, pools_after};
-use super::list_owned::{allocation_pagination_key, allocations_via_owner_index};
 use super::page::{ListPageBuilder, ListTenantScope, passes_optional_filter};
 
 /// Lists a tenant's allocations that match a filter.
@@ -48,19 +46,93 @@ pub(super) fn list_tenant_allocations(
     after: Option<&AllocationKey>,
     builder: &mut ListPageBuilder<AllocationView, AllocationKey>,
 ) -> ControlFlow<()> {
-    if let Some(few) = allocations_via_owner_index(store, tenant, visibility, filter, after) {
-        for id in few {
-            if builder.is_full() {
-                return ControlFlow::Break(());
+    let indexed = IndexedFilter {
+        owners: selected_owners(filter.owner.as_ref(), filter.owner_prefix.as_ref()),
+        block: selected_block(filter.within, filter.contains),
+        // The scan reads only the named pools anyway.
+        pool: None,
+        space: filter.space.as_ref(),
+    };
+    let is_listed = |id: &AllocationId| {
+        let allocation = store.allocation(*id);
+        let is_in_scope = match visibility {
+            ListTenantScope::Tenant => {
+                filter.pool.is_none() || store.pool(allocation.pool).tenant == tenant
             }
-            let allocation = store.allocation(id);
-            let passes = allocation_pool_matches(store.pool(allocation.pool), filter)
-                && allocation_matches_filter(store, tenant, allocation, filter);
-            let item = passes.then(|| allocation_view(store, id));
-            builder.add_examined_row(allocation_pagination_key(store, tenant, id), item);
+            ListTenantScope::All => holder_tenant(store, allocation) == tenant,
+        };
+        // A range claim takes no space in its pool, so only the list of its owner has it.
+        is_in_scope && (indexed.owners.is_some() || !allocation.is_range_claim())
+    };
+    let candidates = |steps_max| {
+        let ids = indexed.allocations(store, tenant, visibility, steps_max)?;
+        let listed = ids.into_iter().filter(is_listed);
+        Some(
+            listed
+                .map(|id| (allocation_key(store, tenant, id), id))
+                .collect(),
+        )
+    };
+    let item_of = |id| allocation_list_item(store, tenant, filter, id);
+    builder.fill(after, candidates, item_of, |builder| {
+        scan_tenant_allocations(store, tenant, visibility, filter, after, builder)
+    })
+}
+
+/// The pagination key of an allocation in a tenant's list.
+fn allocation_key(store: &Store, viewer: TenantId, id: AllocationId) -> AllocationKey {
+    let allocation = store.allocation(id);
+    let (pool, cidr) = (store.pool(allocation.pool), allocation.block);
+    if pool.tenant == viewer {
+        let pool = pool.spec.name.clone();
+        AllocationKey::Own { pool, cidr }
+    } else {
+        AllocationKey::Foreign {
+            cidr,
+            allocation: id,
         }
-        return ControlFlow::Continue(());
     }
+}
+
+/// The view of an allocation; `None` if the allocation or its pool does not match the filter.
+fn allocation_list_item(
+    store: &Store,
+    viewer: TenantId,
+    filter: &AllocationFilter,
+    id: AllocationId,
+) -> Option<AllocationView> {
+    let allocation = store.allocation(id);
+    let passes = allocation_pool_matches(store.pool(allocation.pool), filter)
+        && allocation_matches_filter(store, viewer, allocation, filter);
+    passes.then(|| allocation_view(store, id))
+}
+
+/// The tenant's pools whose names sort after `after`, in order. With `named`, only the pools of that name or alias.
+pub(crate) fn named_pools_after<'s>(
+    store: &'s Store,
+    tenant: TenantId,
+    named: Option<&Name>,
+    after: Option<&'s Name>,
+) -> Box<dyn Iterator<Item = PoolId> + 's> {
+    let Some(name) = named else {
+        return Box::new(pools_after(store, tenant, after));
+    };
+    let mut pools = pools_named(store, tenant, name);
+    let name_of = |id: &PoolId| &store.pool(*id).spec.name;
+    pools.retain(|id| Some(name_of(id)) > after);
+    pools.sort_by_key(name_of);
+    Box::new(pools.into_iter())
+}
+
+/// Adds a tenant's allocations after a key, pool by pool, until the page is full.
+fn scan_tenant_allocations(
+    store: &Store,
+    tenant: TenantId,
+    visibility: ListTenantScope,
+    filter: &AllocationFilter,
+    after: Option<&AllocationKey>,
+    builder: &mut ListPageBuilder<AllocationView, AllocationKey>,
+) -> ControlFlow<()> {
     let own = match after {
         None => None,
         Some(AllocationKey::Own { pool, cidr }) => Some((pool, *cidr)),
@@ -72,30 +144,25 @@ pub(super) fn list_tenant_allocations(
         }
     };
     let begun = own.and_then(|(pool, cidr)| Some((pool_find(store, tenant, pool)?, Some(cidr))));
-    let rest: Box<dyn Iterator<Item = PoolId>> = match &filter.pool {
-        Some(name) => {
-            let named = pools_by_name_or_alias(store, tenant_name(store, tenant), name);
-            let mut pools = named.unwrap_or_default();
-            let name_of = |id: &PoolId| &store.pool(*id).spec.name;
-            pools.retain(|id| own.is_none_or(|(at, _)| name_of(id) > at));
-            pools.sort_by_key(name_of);
-            Box::new(pools.into_iter())
-        }
-        None => Box::new(pools_after(store, tenant, own.map(|(pool, _)| pool))),
-    };
-    let rest = rest.map(|id| (id, None));
-    for (id, from) in begun.into_iter().chain(rest) {
-        let pool = store.pool(id);
+    let rest = named_pools_after(
+        store,
+        tenant,
+        filter.pool.as_ref(),
+        own.map(|(pool, _)| pool),
+    );
+    for (id, from) in begun.into_iter().chain(rest.map(|id| (id, None))) {
+        let (pool, rows_before) = (store.pool(id), builder.row_count());
         if allocation_pool_matches(pool, filter) {
             list_pool_allocations(store, id, visibility, from, filter, builder)?;
-            continue;
         }
-        // A skipped pool counts as a row too, with a key after all of its allocations.
-        if builder.is_full() {
-            return ControlFlow::Break(());
+        if builder.row_count() == rows_before {
+            // A pool without rows counts as one, with a key after all of its allocations.
+            if builder.is_full() {
+                return ControlFlow::Break(());
+            }
+            let (pool, cidr) = (pool.spec.name.clone(), Prefix::LAST);
+            builder.add_examined_row(AllocationKey::Own { pool, cidr }, None);
         }
-        let (pool, cidr) = (pool.spec.name.clone(), last_sorting_prefix());
-        builder.add_examined_row(AllocationKey::Own { pool, cidr }, None);
     }
     list_cross_tenant_allocations(store, tenant, visibility, None, filter, builder)
 }
@@ -116,10 +183,7 @@ fn list_cross_tenant_allocations(
         if builder.is_full() {
             return ControlFlow::Break(());
         }
-        let allocation = store.allocation(id);
-        let passes = allocation_pool_matches(store.pool(allocation.pool), filter)
-            && allocation_matches_filter(store, tenant, allocation, filter);
-        let item = passes.then(|| allocation_view(store, id));
+        let item = allocation_list_item(store, tenant, filter, id);
         builder.add_examined_row(
             AllocationKey::Foreign {
                 cidr,
@@ -144,8 +208,13 @@ fn list_pool_allocations(
         let pool = store.pool(pool);
         (pool.tenant, &pool.spec.name)
     };
-    for trie in &store.pool_index(pool).tries {
-        trie.visit_allocations_from(&store.index().nodes, after.map(Prefix::first), &mut |id| {
+    let (nodes, block) = (
+        &store.index().nodes,
+        selected_block(filter.within, filter.contains),
+    );
+    store
+        .pool_index(pool)
+        .visit_allocations(nodes, block, after.map(Prefix::first), &mut |id| {
             let allocation = store.allocation(id);
             if after.is_some_and(|after| allocation.block <= after) {
                 return ControlFlow::Continue(());
@@ -165,9 +234,7 @@ fn list_pool_allocations(
                 item,
             );
             ControlFlow::Continue(())
-        })?;
-    }
-    ControlFlow::Continue(())
+        })
 }
 
 /// The tenant that owns an allocation. A pool's own reservation belongs to the pool's tenant.
@@ -243,9 +310,4 @@ fn allocation_pool_matches(pool: &Pool, filter: &AllocationFilter) -> bool {
         pool.spec.name == *name || pool.spec.alias(name).is_some()
     }) && passes_optional_filter(filter.space.as_ref(), |space| pool.space == *space)
         && passes_optional_filter(filter.family, |family| pool.family == family)
-}
-
-/// The block that sorts last.
-fn last_sorting_prefix() -> Prefix {
-    Prefix::single(Address::from([u8::MAX; 16]))
 }

@@ -1,12 +1,12 @@
 //! Read-only queries of the current state: lists, address lookup, pool map, pool tree, free blocks and search.
 
+pub(super) mod candidates;
 pub(super) mod cells;
 pub(super) mod free_space;
 pub(super) mod list;
 pub(super) mod list_allocations;
 pub(super) mod list_by_claim;
 pub(super) mod list_everywhere;
-pub(super) mod list_owned;
 pub(super) mod lookup;
 pub(super) mod map;
 pub(super) mod page;

@@ -1,9 +1,17 @@
 //! Builds the pages of lists.
 
+use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
+use core::mem;
+use core::ops::ControlFlow;
 
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::types::{PAGE_VIEW_BYTES, Page, ViewBytes};
+
+/// Maximum number of steps that a list takes in an index after a scan has found too few matches. The list orders that
+/// many candidates in about a millisecond, and does so again for each page.
+const INDEX_STEPS_MAX: usize = 16_384;
 
 /// The scope of a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,6 +30,8 @@ pub(crate) struct ListPageBuilder<T, K> {
     bytes: u64,
     /// Key of the last row examined.
     last_key: Option<K>,
+    /// Whether the page has had its one search of up to [`INDEX_STEPS_MAX`] steps.
+    has_searched_far: bool,
 }
 
 impl<T, K> ListPageBuilder<T, K> {
@@ -32,14 +42,82 @@ impl<T, K> ListPageBuilder<T, K> {
             rows: 0,
             bytes: 0,
             last_key: None,
+            has_searched_far: false,
         }
     }
 
     /// Whether no more rows may be examined.
     pub(crate) fn is_full(&self) -> bool {
-        self.items.len() >= self.limit
-            || self.rows >= LIST_ROWS_EXAMINED_MAX
-            || self.bytes >= PAGE_VIEW_BYTES
+        self.has_all_items() || self.rows >= LIST_ROWS_EXAMINED_MAX
+    }
+
+    /// The number of rows that were examined so far.
+    pub(crate) fn row_count(&self) -> usize {
+        self.rows
+    }
+
+    fn has_all_items(&self) -> bool {
+        self.items.len() >= self.limit || self.bytes >= PAGE_VIEW_BYTES
+    }
+
+    /// Adds the rows after a key until the page is full, from an index if that is cheaper than a scan.
+    ///
+    /// - `candidates` searches the indexes in at most the given number of steps. It returns the key and ID of every row
+    ///   that may match, in any order, or `None` if it gives up.
+    /// - `item_of` returns the item of a candidate that matches.
+    /// - `scan` adds all rows after the key, in order.
+    ///
+    /// Each page must order all candidates again. A scan is therefore cheaper if there are many and they lie close
+    /// together, so a list with many candidates uses them only when a scan has failed to fill the page.
+    pub(crate) fn fill<I: Ord>(
+        &mut self,
+        after: Option<&K>,
+        candidates: impl Fn(usize) -> Option<Vec<(K, I)>>,
+        item_of: impl Fn(I) -> Option<T>,
+        scan: impl FnOnce(&mut Self) -> ControlFlow<()>,
+    ) -> ControlFlow<()>
+    where
+        T: ViewBytes,
+        K: Ord + Clone,
+    {
+        if let Some(few) = candidates(LIST_ROWS_EXAMINED_MAX) {
+            return self.add_candidates(few, after, item_of);
+        }
+        let flow = scan(self);
+        if flow.is_continue()
+            || self.has_all_items()
+            || mem::replace(&mut self.has_searched_far, true)
+        {
+            return flow;
+        }
+        let Some(many) = candidates(INDEX_STEPS_MAX) else {
+            return flow;
+        };
+        self.rows = 0;
+        let scanned = self.last_key.clone();
+        self.add_candidates(many, after.max(scanned.as_ref()), item_of)
+    }
+
+    fn add_candidates<I: Ord>(
+        &mut self,
+        mut candidates: Vec<(K, I)>,
+        after: Option<&K>,
+        item_of: impl Fn(I) -> Option<T>,
+    ) -> ControlFlow<()>
+    where
+        T: ViewBytes,
+        K: Ord,
+    {
+        candidates.retain(|(key, _)| Some(key) > after);
+        // A heap orders only as many candidates as the page takes.
+        let mut ordered: BinaryHeap<_> = candidates.into_iter().map(Reverse).collect();
+        while let Some(Reverse((key, id))) = ordered.pop() {
+            if self.is_full() {
+                return ControlFlow::Break(());
+            }
+            self.add_examined_row(key, item_of(id));
+        }
+        ControlFlow::Continue(())
     }
 
     pub(crate) fn add_examined_row(&mut self, key: K, item: Option<T>)

@@ -173,7 +173,6 @@ pub(crate) fn ended_claim_view(
 
 /// The not-found rejection for a claim, with the last allocation of that name if it is known.
 pub(crate) fn claim_not_found_rejection(store: &Store, tenant: TenantId, name: &Name) -> Rejection {
-    let serial = store.tenant(tenant).serial;
     let kept = store
         .index()
         .lifecycle
@@ -182,7 +181,7 @@ pub(crate) fn claim_not_found_rejection(store: &Store, tenant: TenantId, name: &
     let ended = store
         .index()
         .ended
-        .newest_by_claim_name(store.tables(), serial, name)
+        .newest_by_claim_name(store.tables(), store.tenant(tenant), name)
         .and_then(|ended| ended_allocation_claim_view(store, ended));
     let last = [kept, ended]
         .into_iter()

@@ -2,13 +2,15 @@
 //!
 //! After each command the replicas must agree with each other and with a dry run, and the state must pass `verify`,
 //! including the derived status of its pools. No gateway that a client was told may be free, and nor may an address that
-//! a DHCP client may lease. No pool may choose the network or broadcast address of a live host's subnet.
+//! a DHCP client may lease. No pool may choose the network or broadcast address of a live host's subnet. At the
+//! end, the lists must have the same items with an index as without one.
 //!
 //! The simulation draws single commands from the same generator.
 
 mod choices;
 mod gateway_checker;
 mod limited_role;
+mod list_checker;
 mod network_checker;
 mod network_requests;
 mod node_commands;
@@ -63,7 +65,7 @@ pub struct CommandHistory {
     pub requests: Vec<TenantRequest>,
     /// The names of the variants of the accepted commands.
     pub commands: BTreeSet<String>,
-    /// The first violation of the promises about gateways, subnet ends, DHCP ranges and VLANs.
+    /// The first violation of the promises about gateways, subnet ends, DHCP ranges, VLANs and lists.
     pub violation: Option<String>,
 }
 
@@ -163,5 +165,6 @@ fn run_command_history(input: &[u8], options: CommandHistoryOptions) -> CommandH
         }
     }
     State::verify_snapshot(&replicas.states[1].snapshot()).expect("a reloaded state is consistent");
+    history.violation = list_checker::check_lists(&replicas.states[0]).err();
     history
 }

@@ -5,7 +5,7 @@ use core::ops::Bound::{Excluded, Included, Unbounded};
 
 use crate::record::{AllocationId, Pool, PoolId, TenantId};
 use crate::state::store::tables::Tables;
-use crate::types::{Address, Prefix};
+use crate::types::Prefix;
 
 use super::usage::AddOrRemove;
 
@@ -56,9 +56,8 @@ impl CrossTenantIndex {
         tenant: TenantId,
         after: Option<(Prefix, AllocationId)>,
     ) -> impl Iterator<Item = (Prefix, AllocationId)> {
-        let lowest = Prefix::around(Address::from([0; 4]), 0).expect("IPv4 as a whole is a block");
         let start = match after {
-            None => Included((tenant, lowest, 0)),
+            None => Included((tenant, Prefix::FIRST, 0)),
             Some((block, id)) => Excluded((tenant, block, id)),
         };
         self.allocations
@@ -77,6 +76,19 @@ impl CrossTenantIndex {
         self.allocations
             .range((tenant, block, 0)..=last)
             .map(|(.., id)| *id)
+    }
+
+    /// A tenant's allocations that contain a block or lie inside it.
+    pub(crate) fn allocations_overlapping(
+        &self,
+        tenant: TenantId,
+        block: Prefix,
+    ) -> impl Iterator<Item = AllocationId> {
+        let wider = (block.length().checked_sub(1))
+            .and_then(|length| Prefix::around(block.first(), length))
+            .filter(|_| self.allocations_after(tenant, None).next().is_some());
+        let around = wider.map(|wider| self.allocations_containing(tenant, wider));
+        (around.into_iter().flatten()).chain(self.allocations_inside(tenant, block))
     }
 
     /// A tenant's allocations that contain a block, the widest first. Costs one lookup per prefix length.

@@ -1,13 +1,14 @@
-//! The index of ended allocations in the history: by generation, by block and by claim name.
+//! The index of ended allocations in the history: by generation, block, claim name, owner and pool.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use core::num::NonZeroU32;
 use core::ops::Bound;
 
 use twox_hash::XxHash3_128;
 
-use crate::record::{EndedAllocation, EndedHolder, InternedStringId};
+use crate::record::{EndedAllocation, EndedHolder, InternedStringId, Tenant};
 use crate::state::store::tables::Tables;
-use crate::types::{Address, Name, Prefix};
+use crate::types::{Name, Owner, Prefix};
 
 /// The ended allocations, identified by their sequence number, so those with one key are in the order in which they
 /// ended.
@@ -19,6 +20,10 @@ pub(crate) struct EndedAllocationIndex {
     blocks: BTreeSet<(TenantAndSpaceIds, Prefix, u64)>,
     /// Those in another tenant's pool, by the holder's tenant and block.
     cross_tenant: BTreeSet<(InternedStringId, Prefix, u64)>,
+    /// Those that had an owner, by the owner's hash and the holder's tenant.
+    owners: BTreeSet<(u32, InternedStringId, u64)>,
+    /// By the name and the tenant of the pool.
+    pools: BTreeSet<(InternedStringId, InternedStringId, u64)>,
     /// The size that they count against the history's byte limit.
     pub(crate) bytes: u64,
 }
@@ -26,35 +31,140 @@ pub(crate) struct EndedAllocationIndex {
 /// The tenant and the routing domain of a pool.
 type TenantAndSpaceIds = (InternedStringId, InternedStringId);
 
-/// The hash of a tenant's serial number and a claim name.
-fn tenant_claim_name_hash(serial: u64, name: &Name) -> u64 {
-    let hash = XxHash3_128::oneshot_with_seed(serial, name.as_str().as_bytes());
+/// The ID that sorts after those of all interned strings.
+const LAST_STRING_ID: InternedStringId = Some(NonZeroU32::MAX);
+
+/// The hash of a tenant's name and a claim name.
+fn tenant_claim_name_hash(tenant: InternedStringId, name: &Name) -> u64 {
+    let seed = tenant.map_or(0, |id| u64::from(id.get()));
+    let hash = XxHash3_128::oneshot_with_seed(seed, name.as_str().as_bytes());
     u64::try_from(hash >> 64_u32).unwrap_or(0)
 }
 
+fn owner_hash(owner: &Owner) -> u32 {
+    u32::try_from(XxHash3_128::oneshot(owner.as_str().as_bytes()) >> 96_u32).unwrap_or(0)
+}
+
+/// An allocation's entry in the index by owner; `None` if the allocation had no owner.
+fn owner_entry(number: u64, ended: &EndedAllocation) -> Option<(u32, InternedStringId, u64)> {
+    let owner = ended.optional_fields()?.owner.as_ref()?;
+    Some((owner_hash(owner), ended.tenant, number))
+}
+
+/// The sequence numbers that a set has under a key, for one tenant or, with `None`, for all tenants.
+fn numbers_of_key<K: Ord + Copy>(
+    set: &BTreeSet<(K, InternedStringId, u64)>,
+    key: K,
+    tenant: Option<InternedStringId>,
+) -> impl Iterator<Item = u64> {
+    let (first, last) = (tenant.unwrap_or(None), tenant.unwrap_or(LAST_STRING_ID));
+    let found = set.range((key, first, 0)..=(key, last, u64::MAX));
+    found.map(|(.., number)| *number)
+}
+
+/// The sequence numbers that a set has under a key, for the blocks that contain `block` or lie inside it. Costs one
+/// lookup per prefix length.
+fn numbers_of_overlapping_blocks<K: Ord + Copy>(
+    set: &BTreeSet<(K, Prefix, u64)>,
+    key: K,
+    block: Prefix,
+) -> impl Iterator<Item = u64> {
+    let wider = (0..block.length()).filter_map(move |length| Prefix::around(block.first(), length));
+    let inside = (block, Prefix::single(block.last()));
+    (wider.map(|wider| (wider, wider)).chain([inside]))
+        .flat_map(move |(first, last)| set.range((key, first, 0)..=(key, last, u64::MAX)))
+        .map(|(.., number)| *number)
+}
+
 impl EndedAllocationIndex {
-    /// The newest ended allocation with a claim's name.
+    /// The newest ended allocation with the name of a tenant's claim.
     pub(crate) fn newest_by_claim_name<'t>(
         &self,
         tables: &'t Tables,
-        serial: u64,
+        tenant: &Tenant,
         name: &Name,
     ) -> Option<&'t EndedAllocation> {
-        self.all_by_claim_name(tables, serial, name).next()
+        self.all_by_claim_name(tables, (tenant.text, tenant.serial), name)
+            .next()
     }
 
-    /// The ended allocations with a claim's name, the newest first.
+    /// The ended allocations with a claim's name, the newest first. The tenant is given by its name and its serial
+    /// number, because an earlier tenant may have had the same name.
     pub(crate) fn all_by_claim_name<'t>(
         &self,
         tables: &'t Tables,
-        serial: u64,
+        (tenant, serial): (InternedStringId, u64),
         name: &Name,
     ) -> impl Iterator<Item = &'t EndedAllocation> {
-        let hash = tenant_claim_name_hash(serial, name);
-        let numbers = self.names.range((hash, 0)..=(hash, u64::MAX)).rev();
-        numbers
-            .filter_map(|(_, number)| tables.ended.get(*number))
+        (self.numbers_of_claim(tenant, name).rev())
+            .filter_map(|number| tables.ended.get(number))
             .filter(move |ended| ended.tenant_serial == serial && ended.holder_name() == name)
+    }
+
+    /// The ended allocations of the claims with this name, and of any claim whose name has the same hash.
+    pub(crate) fn numbers_of_claim(
+        &self,
+        tenant: InternedStringId,
+        name: &Name,
+    ) -> impl DoubleEndedIterator<Item = u64> {
+        let hash = tenant_claim_name_hash(tenant, name);
+        let found = self.names.range((hash, 0)..=(hash, u64::MAX));
+        found.map(|(_, number)| *number)
+    }
+
+    /// The ended allocations of an owner, and of any owner with the same hash, in one tenant or in all.
+    pub(crate) fn numbers_of_owner(
+        &self,
+        tenant: Option<InternedStringId>,
+        owner: &Owner,
+    ) -> impl Iterator<Item = u64> {
+        numbers_of_key(&self.owners, owner_hash(owner), tenant)
+    }
+
+    /// The allocations that have ended in a pool that had this name then, in one tenant or in all.
+    pub(crate) fn numbers_of_pool(
+        &self,
+        tenant: Option<InternedStringId>,
+        pool: InternedStringId,
+    ) -> impl Iterator<Item = u64> {
+        numbers_of_key(&self.pools, pool, tenant)
+    }
+
+    /// The allocations that have ended in a tenant's pools.
+    pub(crate) fn numbers_in_pools_of(
+        &self,
+        tenant: InternedStringId,
+    ) -> impl Iterator<Item = u64> {
+        let first = ((tenant, None), Prefix::FIRST, 0);
+        let last = ((tenant, LAST_STRING_ID), Prefix::LAST, u64::MAX);
+        self.blocks.range(first..=last).map(|(.., number)| *number)
+    }
+
+    /// The allocations that have ended in the pools of a tenant and space, and that overlap a block.
+    pub(crate) fn numbers_overlapping(
+        &self,
+        scope: TenantAndSpaceIds,
+        block: Prefix,
+    ) -> impl Iterator<Item = u64> {
+        numbers_of_overlapping_blocks(&self.blocks, scope, block)
+    }
+
+    /// The ended allocations that a tenant had in other tenants' pools.
+    pub(crate) fn cross_tenant_numbers(
+        &self,
+        tenant: InternedStringId,
+    ) -> impl Iterator<Item = u64> {
+        let all = (tenant, Prefix::FIRST, 0)..=(tenant, Prefix::LAST, u64::MAX);
+        self.cross_tenant.range(all).map(|(.., number)| *number)
+    }
+
+    /// The ended allocations that a tenant had in other tenants' pools, and that overlap a block.
+    pub(crate) fn cross_tenant_numbers_overlapping(
+        &self,
+        tenant: InternedStringId,
+        block: Prefix,
+    ) -> impl Iterator<Item = u64> {
+        numbers_of_overlapping_blocks(&self.cross_tenant, tenant, block)
     }
 
     /// The ended allocation with a generation.
@@ -70,9 +180,11 @@ impl EndedAllocationIndex {
     pub(crate) fn add(&mut self, number: u64, ended: &EndedAllocation) {
         if let EndedHolder::Claim { name, .. } = &ended.holder {
             self.names
-                .insert((tenant_claim_name_hash(ended.tenant_serial, name), number));
+                .insert((tenant_claim_name_hash(ended.tenant, name), number));
         }
         self.generations.insert(ended.generation, number);
+        self.owners.extend(owner_entry(number, ended));
+        self.pools.insert((ended.pool, ended.pool_tenant, number));
         let scope = (ended.pool_tenant, ended.space);
         if !ended.is_range_claim() {
             self.blocks.insert((scope, ended.block, number));
@@ -88,9 +200,13 @@ impl EndedAllocationIndex {
     pub(crate) fn remove(&mut self, number: u64, ended: &EndedAllocation) {
         if let EndedHolder::Claim { name, .. } = &ended.holder {
             self.names
-                .remove(&(tenant_claim_name_hash(ended.tenant_serial, name), number));
+                .remove(&(tenant_claim_name_hash(ended.tenant, name), number));
         }
         self.generations.remove(&ended.generation);
+        if let Some(entry) = owner_entry(number, ended) {
+            self.owners.remove(&entry);
+        }
+        self.pools.remove(&(ended.pool, ended.pool_tenant, number));
         let scope = (ended.pool_tenant, ended.space);
         self.blocks.remove(&(scope, ended.block, number));
         self.cross_tenant
@@ -110,18 +226,19 @@ impl EndedAllocationIndex {
             .map(|(.., number)| *number)
     }
 
-    /// The routing domains in which allocations in a tenant's pools have ended.
-    pub(crate) fn spaces_of_tenant(
+    /// The tenants and spaces in whose pools allocations have ended, for one tenant or, with `None`, for all tenants.
+    pub(crate) fn scopes(
         &self,
-        tenant: InternedStringId,
-    ) -> impl Iterator<Item = InternedStringId> {
-        let last = Prefix::single(Address::from([u8::MAX; 16]));
-        let after = move |space: InternedStringId| {
-            let from = Bound::Excluded(((tenant, space), last, u64::MAX));
-            let (scope, ..) = self.blocks.range((from, Bound::Unbounded)).next()?;
-            (scope.0 == tenant).then_some(scope.1)
+        tenant: Option<InternedStringId>,
+    ) -> impl Iterator<Item = TenantAndSpaceIds> {
+        let after = move |scope: &TenantAndSpaceIds| {
+            let from = Bound::Excluded((*scope, Prefix::LAST, u64::MAX));
+            let (next, ..) = self.blocks.range((from, Bound::Unbounded)).next()?;
+            tenant
+                .is_none_or(|tenant| tenant == next.0)
+                .then_some(*next)
         };
-        core::iter::successors(after(None), move |space| after(*space))
+        core::iter::successors(after(&(tenant.flatten(), None)), after)
     }
 
     /// A block's ended allocations that a tenant had in other tenants' pools, from a sequence number on.

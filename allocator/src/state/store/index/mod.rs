@@ -25,6 +25,8 @@ pub(crate) mod vlans;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::iter;
+use core::ops::Bound;
 
 use crate::free::TrieNodeStore;
 use crate::ordered_index::OrderedIndex;
@@ -365,6 +367,20 @@ impl StateIndexes {
                 (*owner == tenant && domain == space && there.overlaps(block))
                     .then_some((*there, *pool))
             })
+    }
+
+    /// The spaces in which a tenant has root pools, by name. Costs one lookup per space.
+    pub(crate) fn root_spaces(&self, tenant: TenantId) -> impl Iterator<Item = &Name> {
+        // Every other name sorts after this one, which is the first character that a name may begin with.
+        let lowest = Name::new("0").expect("a digit is a name");
+        let first = Bound::Included((tenant, lowest, Prefix::FIRST));
+        let space_from = move |start| {
+            let ((owner, space, _), _) = self.roots.range((start, Bound::Unbounded)).next()?;
+            (*owner == tenant).then_some(space)
+        };
+        iter::successors(space_from(first), move |space| {
+            space_from(Bound::Excluded((tenant, (*space).clone(), Prefix::LAST)))
+        })
     }
 
     /// The root blocks of a space that lie in a block, by address.

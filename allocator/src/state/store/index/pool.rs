@@ -8,7 +8,7 @@ use crate::free::{CidrTrie, TrieNodeStore};
 use crate::record::{Allocation, AllocationId, Pool, TenantId};
 use crate::state::layout;
 use crate::state::store::tables::Tables;
-use crate::types::{Count, Prefix, Strategy, add_counts, subtract_counts};
+use crate::types::{Address, Count, Prefix, Strategy, add_counts, subtract_counts};
 
 use super::policy::PolicyViolationIndex;
 use super::usage::{AddOrRemove, PoolUsage};
@@ -169,6 +169,28 @@ impl PoolIndex {
         self.tries.iter().fold(Count::ZERO, |sum, trie| {
             add_counts(sum, trie.available_block_count(length))
         })
+    }
+
+    /// Visits the pool's allocations by address. With `block`, visits only those that overlap it. With `first`, may
+    /// leave out those that start before it.
+    pub(crate) fn visit_allocations(
+        &self,
+        nodes: &TrieNodeStore,
+        block: Option<Prefix>,
+        first: Option<Address>,
+        visit: &mut impl FnMut(AllocationId) -> ControlFlow<()>,
+    ) -> ControlFlow<()> {
+        if let Some((block, trie)) =
+            block.and_then(|block| Some((block, self.trie_containing(block)?)))
+        {
+            return match trie.covering_allocation(nodes, block) {
+                Some(id) => visit(id),
+                None => trie.visit_allocations_inside(nodes, block, first, visit),
+            };
+        }
+        (self.tries.iter())
+            .filter(|trie| block.is_none_or(|block| block.contains(trie.cidr())))
+            .try_for_each(|trie| trie.visit_allocations_from(nodes, first, visit))
     }
 
     /// The blocks of the wanted allocations that overlap the given disjoint blocks; at most `most + 1`.

@@ -46,6 +46,16 @@ pub(crate) struct PoolUsage {
 }
 
 impl PoolUsage {
+    /// The child pools that overlap a block, once for each of their CIDRs that does.
+    pub(crate) fn children_overlapping(&self, block: Prefix) -> impl Iterator<Item = PoolId> {
+        // The children are disjoint, so only the last one before the block can contain it.
+        let before = self.children.range(..(block, PoolId::MIN)).next_back();
+        let around = before.filter(|(cidr, _)| cidr.contains(block));
+        let from_block = self.children.range((block, PoolId::MIN)..);
+        let inside = from_block.take_while(move |(cidr, _)| block.contains(*cidr));
+        around.into_iter().chain(inside).map(|(_, id)| *id)
+    }
+
     pub(crate) fn add_or_remove_allocation(&mut self, allocation: &Allocation, step: AddOrRemove) {
         if allocation.is_range_claim() {
             return;

@@ -173,7 +173,7 @@ pub(super) fn plan_vlans_check(
 /// Checks that no two pools with the same ID of their own come together in one domain.
 fn check_own_ids_after_plan(store: &Store, plan: &ValidatedPlan) -> Result<(), Rejection> {
     let lineage = |id| lineage_after_plan(store, plan, id);
-    let duplicates = new_vlan_duplicates(store, plan.draft.tenant, |vlan, id| {
+    let duplicates = new_vlan_duplicates(&pools_after_plan(store, plan), |vlan, id| {
         let Some(successors) = plan.draft.removed_pools.get(&id) else {
             return effective_vlan_domain(lineage(id));
         };

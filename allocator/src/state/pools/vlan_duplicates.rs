@@ -5,8 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::record::{PoolId, TenantId};
-use crate::state::store::Store;
+use crate::record::PoolId;
 use crate::state::store::index::gateways::pool_and_ancestors;
 use crate::state::store::index::vlans::effective_vlan_domain;
 use crate::state::validation::plan_blocked_rejection;
@@ -22,14 +21,15 @@ pub(crate) struct VlanDuplicate<'s> {
     other: &'s Name,
 }
 
-/// The duplicates that would arise if each pool with an ID of its own had the domain that `domain_after` gives it.
+/// The duplicates that would arise if each pool with an ID of its own had the domain that `domain_after` gives it. Only
+/// the domains that pools leave or enter in the change `after` are examined.
 pub(crate) fn new_vlan_duplicates<'s>(
-    store: &'s Store,
-    tenant: TenantId,
+    after: &PoolsAfterChange<'s>,
     domain_after: impl Fn(u16, PoolId) -> Option<&'s Name>,
 ) -> Vec<VlanDuplicate<'s>> {
     let (mut first_holders, mut duplicates) = (BTreeMap::new(), Vec::new());
-    for (vlan, id) in store.index().vlans.of_tenant(tenant) {
+    let (store, domains) = (after.store, after.affected_domains());
+    for (vlan, id) in (store.index().vlans).sources_in(after.tenant, &domains, 0..=u16::MAX) {
         let Some(domain) = domain_after(vlan, id) else {
             continue;
         };

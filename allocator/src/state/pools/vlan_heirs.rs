@@ -61,6 +61,41 @@ impl<'s> PoolsAfterChange<'s> {
         written.map_or_else(|| self.store.pool(id), |written| written.after)
     }
 
+    /// The domains of the written and removed pools before and after the change. Only these domains can lose or gain a
+    /// pool. `None` stands for the pools without a domain.
+    pub(super) fn affected_domains(&self) -> BTreeSet<Option<&'s Name>> {
+        let after = (self.written.values())
+            .filter_map(|written| effective_vlan_domain(self.lineage(written.after)));
+        self.former_domains().chain(after.map(Some)).collect()
+    }
+
+    /// The domains that the written and removed pools had before the change.
+    fn former_domains(&self) -> impl Iterator<Item = Option<&'s Name>> {
+        let ids = self.written.keys().chain(&self.removed);
+        let existing = ids.filter_map(|id| self.store.tables().pools.get(*id));
+        existing.map(|pool| self.vlan_before(pool).1)
+    }
+
+    /// The pools that may be heirs in a new conflict.
+    fn possibly_affected_heirs(&self) -> Vec<PoolId> {
+        let index = self.store.index();
+        let has_children = |id: &PoolId| {
+            let pool = index.pool(*id);
+            pool.is_some_and(|pool| !pool.usage.child_pools.is_empty())
+        };
+        let mut heirs = Vec::new();
+        // A pool with descendants can pass its ID on to any domain.
+        if self.written.keys().chain(&self.removed).any(has_children) {
+            heirs.extend(index.vlans.possible_heirs_of(self.tenant));
+        } else {
+            for domain in self.affected_domains().into_iter().flatten() {
+                heirs.extend(index.vlans.possible_heirs_in(self.tenant, domain));
+            }
+        }
+        heirs.extend(self.written.keys());
+        heirs
+    }
+
     /// The heirs that set this domain themselves. Every other heir of the domain is a descendant of one of them.
     pub(super) fn heirs_setting(&self, domain: &Name) -> Vec<VlanUser<'s>> {
         let index = &self.store.index().vlans;
@@ -73,7 +108,7 @@ impl<'s> PoolsAfterChange<'s> {
     /// domain before. So existing duplicates stay, and a domain that inherits an ID may get further heirs of it.
     pub(super) fn new_heir_conflicts(&self) -> Vec<HeirConflict<'s>> {
         let index = &self.store.index().vlans;
-        let candidates = (index.possible_heirs_of(self.tenant)).chain(self.written.keys().copied());
+        let candidates = self.possibly_affected_heirs().into_iter();
         let mut heirs_by_vlan: BTreeMap<_, BTreeMap<PoolId, SourceInDomain<'s>>> = BTreeMap::new();
         for heir in candidates.filter_map(|id| self.as_heir(id)) {
             let by_source = heirs_by_vlan.entry((heir.vlan, heir.domain)).or_default();
@@ -82,9 +117,17 @@ impl<'s> PoolsAfterChange<'s> {
                 .or_insert_with(|| self.source_of(heir));
             source.former_vlans.extend(self.former_vlan_of(&heir));
         }
+        let former_domains: BTreeSet<_> = self.former_domains().collect();
         let mut conflicts = Vec::new();
         for ((vlan, domain), by_source) in heirs_by_vlan {
-            let ids = index.pools_with(self.tenant, vlan);
+            // The pools that enter the domain are still indexed under their former ones.
+            let domains = former_domains
+                .iter()
+                .copied()
+                .chain([Some(domain)])
+                .collect();
+            let sources = index.sources_in(self.tenant, &domains, vlan..=vlan);
+            let ids = sources.into_iter().map(|(_, id)| id);
             let ids: BTreeSet<PoolId> = ids.chain(self.written.keys().copied()).collect();
             let mut others: Vec<SourceInDomain<'s>> = (ids.into_iter())
                 .filter_map(|id| self.as_user(id))

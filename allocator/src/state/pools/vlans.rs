@@ -99,7 +99,7 @@ pub(super) fn resolve_edited_vlan(
         return Ok(());
     }
     let is_checked = write.is_own_id_checked(spec);
-    let duplicates = new_vlan_duplicates(store, pool.tenant, |_, holder| {
+    let duplicates = new_vlan_duplicates(&write.pools_with_written(pool), |_, holder| {
         write
             .domain_of(write.pool_after(holder))
             .filter(|_| holder != id || !is_checked)
@@ -408,11 +408,17 @@ impl<'s> PoolWrite<'s> {
         self.domain_of(self.pool)
             .into_iter()
             .flat_map(move |domain| {
-                let all = self.store.index().vlans.pools_with(self.pool.tenant, vlan);
-                all.filter(move |holder| {
-                    Some(*holder) != self.id
-                        && self.domain_of(self.pool_after(*holder)) == Some(domain)
-                })
+                // The edited pool's descendants are still indexed under its former domain.
+                let former = (self.id).map(|id| vlan_domain_of(self.store, self.store.pool(id)));
+                let domains = former.into_iter().chain([Some(domain)]).collect();
+                let index = &self.store.index().vlans;
+                let all = index.sources_in(self.pool.tenant, &domains, vlan..=vlan);
+                all.into_iter()
+                    .map(|(_, holder)| holder)
+                    .filter(move |holder| {
+                        Some(*holder) != self.id
+                            && self.domain_of(self.pool_after(*holder)) == Some(domain)
+                    })
             })
     }
 

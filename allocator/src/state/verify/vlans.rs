@@ -4,7 +4,6 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::state::store::Store;
-use crate::state::store::index::usage::AddOrRemove;
 use crate::state::store::index::vlans::VlanIndex;
 use crate::types::{VlanChoice, vlan_id_in_text};
 
@@ -15,7 +14,7 @@ use super::{VerifyFailure, check_invariant};
 pub(super) fn verify_vlans(store: &Store) -> Result<(), VerifyFailure> {
     let mut index = VlanIndex::default();
     for (id, pool) in store.tables().pools.iter() {
-        index.add_or_remove_pool(id, pool, AddOrRemove::Add);
+        index.add_pool(store.tables(), id, pool);
         let spec = &pool.spec;
         let copies = [spec.own_vlan(), spec.vlan_label().and_then(vlan_id_in_text)];
         let agrees = copies

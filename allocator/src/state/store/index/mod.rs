@@ -168,7 +168,7 @@ impl StateIndexes {
             .add_or_remove_child_pool(tables, pool, AddOrRemove::Add);
         self.add_or_remove_gateways(tables, id, pool, AddOrRemove::Add);
         self.selectors.add(id, pool);
-        self.vlans.add_or_remove_pool(id, pool, AddOrRemove::Add);
+        self.vlans.add_pool(tables, id, pool);
         self.child_blocks.add_or_remove_pool(pool, AddOrRemove::Add);
         self.add_or_remove_dhcp_deadline(id, pool, AddOrRemove::Add);
         self.classes.pool_add(id, pool)?;
@@ -241,7 +241,7 @@ impl StateIndexes {
             .add_or_remove_child_pool(tables, pool, AddOrRemove::Remove);
         self.add_or_remove_gateways(tables, id, pool, AddOrRemove::Remove);
         self.selectors.remove(id, pool);
-        self.vlans.add_or_remove_pool(id, pool, AddOrRemove::Remove);
+        self.vlans.remove_pool(id, pool);
         self.child_blocks
             .add_or_remove_pool(pool, AddOrRemove::Remove);
         self.add_or_remove_dhcp_deadline(id, pool, AddOrRemove::Remove);
@@ -290,9 +290,12 @@ impl StateIndexes {
             self.selectors.remove(id, before);
             self.selectors.add(id, after);
         }
-        self.vlans
-            .add_or_remove_pool(id, before, AddOrRemove::Remove);
-        self.vlans.add_or_remove_pool(id, after, AddOrRemove::Add);
+        let former_domain = self.vlans.domain_of(id).cloned();
+        self.vlans.remove_pool(id, before);
+        self.vlans.add_pool(tables, id, after);
+        if self.vlans.domain_of(id) != former_domain.as_ref() {
+            self.reindex_descendant_vlans(tables, id);
+        }
         self.classes.pool_remove(before);
         self.classes
             .pool_add(id, after)
@@ -326,6 +329,21 @@ impl StateIndexes {
             self.add_or_remove_gateways(tables, id, after, AddOrRemove::Add);
         }
         self.update_pool_tries_and_policy(tables, id, after);
+    }
+
+    /// Moves the descendants that inherit a pool's VLAN domain to the domain under which the pool is indexed.
+    fn reindex_descendant_vlans(&mut self, tables: &Tables, id: PoolId) {
+        let mut moved = Vec::from([id]);
+        while let Some(parent) = moved.pop() {
+            let index = self
+                .pools
+                .get(id_to_index(parent))
+                .and_then(Option::as_deref);
+            let children = index
+                .iter()
+                .flat_map(|index| index.usage.child_pools.keys().copied());
+            moved.extend(children.filter(|child| self.vlans.follow_parent(tables, parent, *child)));
+        }
     }
 
     /// Updates a pool's tries and policy. The CIDRs that it lost hold nothing.

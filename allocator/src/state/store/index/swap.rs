@@ -102,6 +102,7 @@ impl StateIndexes {
         }
         for (id, _) in existing_swapped_pools(tables, before) {
             self.reindex_descendant_gateways(tables, id);
+            self.reindex_descendant_vlans(tables, id);
         }
     }
 

@@ -1,34 +1,81 @@
 //! The index of VLAN IDs, and what a pool inherits of its ancestors' VLAN fields.
 //!
-//! The index has no inherited domains, so that an edit or a move of a site need not touch the entries of its subnets.
+//! The index is keyed by each pool's effective domain, so that work in one domain does not depend on the others. When a
+//! site gets another domain, the entries of its subnets therefore move too.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
 use crate::record::{Pool, PoolId, TenantId};
+use crate::state::store::tables::Tables;
 use crate::types::{Name, VlanRange, vlan_id_in_text};
 
+use super::gateways::pool_and_ancestors;
 use super::usage::AddOrRemove;
 
 /// The pools that can give a VLAN ID to a domain.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct VlanIndex {
-    /// The pools that have an ID of their own, in the field, the parameter or the label.
-    sources: BTreeSet<(TenantId, u16, PoolId)>,
+    /// The effective domain of each pool that has one.
+    domains: BTreeMap<PoolId, Name>,
+    /// The pools that have an ID of their own, in the field, the parameter or the label, by their effective domain.
+    sources: BTreeSet<(TenantId, Option<Name>, u16, PoolId)>,
     /// The child pools that set a domain but no VLAN, by that domain. Such a pool may inherit an ID from outside it.
     possible_heirs: BTreeSet<(TenantId, Option<Name>, PoolId)>,
 }
 
 impl VlanIndex {
-    pub(crate) fn add_or_remove_pool(&mut self, id: PoolId, pool: &Pool, step: AddOrRemove) {
+    /// Adds a pool, whose ancestors must be in `tables`.
+    pub(crate) fn add_pool(&mut self, tables: &Tables, id: PoolId, pool: &Pool) {
+        let domain = effective_vlan_domain(pool_and_ancestors(tables, pool));
+        self.add_pool_to_domain(id, pool, domain.cloned());
+    }
+
+    pub(crate) fn remove_pool(&mut self, id: PoolId, pool: &Pool) {
+        let domain = self.domains.remove(&id);
+        self.update_entries(id, pool, domain, AddOrRemove::Remove);
+    }
+
+    /// The effective domain under which a pool is indexed.
+    pub(super) fn domain_of(&self, id: PoolId) -> Option<&Name> {
+        self.domains.get(&id)
+    }
+
+    /// Moves a child pool that sets no domain to the domain under which its parent is indexed. Returns whether the
+    /// child has moved.
+    pub(super) fn follow_parent(&mut self, tables: &Tables, parent: PoolId, id: PoolId) -> bool {
+        let inherits = |pool: &&Pool| {
+            pool.spec.vlan.domain.is_none() && pool.tenant == tables.pool(parent).tenant
+        };
+        let Some(pool) = tables.pools.get(id).filter(inherits) else {
+            return false;
+        };
+        let has_moved = self.domain_of(id) != self.domain_of(parent);
+        if has_moved {
+            self.remove_pool(id, pool);
+            self.add_pool_to_domain(id, pool, self.domain_of(parent).cloned());
+        }
+        has_moved
+    }
+
+    fn add_pool_to_domain(&mut self, id: PoolId, pool: &Pool, domain: Option<Name>) {
+        self.domains
+            .extend(domain.clone().map(|domain| (id, domain)));
+        self.update_entries(id, pool, domain, AddOrRemove::Add);
+    }
+
+    fn update_entries(&mut self, id: PoolId, pool: &Pool, domain: Option<Name>, step: AddOrRemove) {
         if let Some(vlan) = pool.spec.own_vlan() {
+            let entry = (pool.tenant, domain, vlan, id);
             match step {
-                AddOrRemove::Add => self.sources.insert((pool.tenant, vlan, id)),
-                AddOrRemove::Remove => self.sources.remove(&(pool.tenant, vlan, id)),
+                AddOrRemove::Add => self.sources.insert(entry),
+                AddOrRemove::Remove => self.sources.remove(&entry),
             };
         }
-        let domain = &pool.spec.vlan.domain;
-        if domain.is_some() && pool.parent.is_some() && pool.spec.vlan_text().is_none() {
-            let entry = (pool.tenant, domain.clone(), id);
+        let own = &pool.spec.vlan.domain;
+        if own.is_some() && pool.parent.is_some() && pool.spec.vlan_text().is_none() {
+            let entry = (pool.tenant, own.clone(), id);
             match step {
                 AddOrRemove::Add => self.possible_heirs.insert(entry),
                 AddOrRemove::Remove => self.possible_heirs.remove(&entry),
@@ -55,20 +102,23 @@ impl VlanIndex {
             .map(|(.., pool)| *pool)
     }
 
-    /// The pools of a tenant with this ID, in any domain.
-    pub(crate) fn pools_with(&self, tenant: TenantId, vlan: u16) -> impl Iterator<Item = PoolId> {
-        let found = self
-            .sources
-            .range((tenant, vlan, 0)..=(tenant, vlan, PoolId::MAX));
-        found.map(|(.., pool)| *pool)
-    }
-
-    /// The pools of a tenant that have an ID of their own, sorted by that ID.
-    pub(crate) fn of_tenant(&self, tenant: TenantId) -> impl Iterator<Item = (u16, PoolId)> {
-        let found = self
-            .sources
-            .range((tenant, 0, 0)..=(tenant, u16::MAX, PoolId::MAX));
-        found.map(|(_, vlan, pool)| (*vlan, *pool))
+    /// The pools in these domains of a tenant whose own VLAN ID is in `vlans`, sorted by that ID and then by pool. The
+    /// domain `None` has the pools without a domain.
+    pub(crate) fn sources_in(
+        &self,
+        tenant: TenantId,
+        domains: &BTreeSet<Option<&Name>>,
+        vlans: RangeInclusive<u16>,
+    ) -> Vec<(u16, PoolId)> {
+        let mut found = Vec::new();
+        for domain in domains {
+            let key = |vlan: &u16, id| (tenant, domain.cloned(), *vlan, id);
+            let entries =
+                (self.sources).range(key(vlans.start(), 0)..=key(vlans.end(), PoolId::MAX));
+            found.extend(entries.map(|(.., vlan, id)| (*vlan, *id)));
+        }
+        found.sort_unstable();
+        found
     }
 }
 

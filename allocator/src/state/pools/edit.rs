@@ -45,7 +45,7 @@ use super::gateway_reservations::{check_gateway_reservation_access, sync_gateway
 use super::gateways::{carry_over_former_gateways, check_gateways_unallocated, has_hosts};
 use super::legacy_guards::check_edit_keeps_gateways;
 use super::network_config::check_network_config;
-use super::next_hops::{effective_next_hops, pass_on_next_hops};
+use super::next_hops::{effective_next_hops, inheritable_next_hops, pass_on_next_hops};
 use super::reserved::{
     is_outside_former_address, reserve_block, unallocated_parts_to_reserve,
     validate_blocks_to_reserve,
@@ -403,7 +403,8 @@ fn pool_edit_commit(txn: &mut Txn<'_>, edited: ValidatedPoolEdit) -> Result<(), 
     let before = store.pool(id);
     let (tenant, text) = (store.tenant(before.tenant).text, before.text);
     let (old, new) = (&before.spec, &after.spec);
-    let is_rerouted = old.network_config.routes != new.network_config.routes;
+    let has_new_next_hops =
+        inheritable_next_hops(store, before) != inheritable_next_hops(store, &after);
     let has_new_dns = old.network_config.dns != new.network_config.dns;
     let had_dhcp_clients = before.leased_ranges().next().is_some();
     let is_layout_changed = before.blocks != after.blocks
@@ -430,7 +431,7 @@ fn pool_edit_commit(txn: &mut Txn<'_>, edited: ValidatedPoolEdit) -> Result<(), 
         tenant,
         text,
     ));
-    if is_rerouted {
+    if has_new_next_hops {
         pass_on_next_hops(txn, id)?;
     }
     sync_gateway_reservations(txn);

@@ -31,6 +31,14 @@ pub(crate) fn effective_next_hops(store: &Store, pool: &Pool) -> Vec<Address> {
     )
 }
 
+/// The next hops that a pool passes on to the descendants that inherit its routes.
+pub(super) fn inheritable_next_hops(store: &Store, pool: &Pool) -> Vec<Address> {
+    next_hops_of_routes(
+        store,
+        effective_network_config(store, pool).routes.as_deref(),
+    )
+}
+
 /// The next hops of the routes of a pool of single addresses, in order of address.
 pub(crate) fn next_hops_of_routes(store: &Store, routes: Option<&[Route]>) -> Vec<Address> {
     let routes = routes.filter(|_| store.is_rule_active(VersionedRule::NextHopsAreGateways));

@@ -44,7 +44,8 @@ pub(super) fn verify_gateways(store: &Store) -> Result<(), VerifyFailure> {
         }
     }
     check_invariant(
-        index.pools_by_gateway == store.index().gateways.pools_by_gateway,
+        index.pools_by_gateway == store.index().gateways.pools_by_gateway
+            && index.guest_gateways == store.index().gateways.guest_gateways,
         7,
         || String::from("the index of gateways"),
     )?;

@@ -6,7 +6,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::iter;
 
-use crate::record::{GatewayRole, Pool, PoolId, TenantId};
+use crate::record::{GatewayRole, Pool, PoolBlock, PoolId, TenantId};
 use crate::state::layout::current_and_former_gateways;
 use crate::state::store::tables::Tables;
 use crate::types::{Address, Name, Prefix};
@@ -21,6 +21,8 @@ pub(crate) type TenantSpaceAddress = (TenantId, Name, Address);
 pub(crate) struct GatewayIndex {
     /// Each gateway with a pool that uses it, under that pool's tenant and under the tenant of its root.
     pub(crate) pools_by_gateway: BTreeMap<(TenantSpaceAddress, PoolId), GatewayRole>,
+    /// The gateways of the pools whose root belongs to another tenant, under the tenant of that root.
+    pub(crate) guest_gateways: BTreeSet<(TenantSpaceAddress, PoolId)>,
     /// The addresses whose reservations may be out of date.
     pub(crate) dirty_addresses: BTreeSet<TenantSpaceAddress>,
 }
@@ -34,22 +36,80 @@ impl GatewayIndex {
         root: TenantId,
         step: AddOrRemove,
     ) {
+        self.add_or_remove_entries((id, pool), root, step);
+        self.mark_gateways_changed(tables, pool, root);
+    }
+
+    /// Replaces a pool with its edited version, and marks the gateways that the edit can affect. These are seldom all
+    /// gateways inside the pool, of which the root of many sites has thousands.
+    pub(super) fn replace_pool(
+        &mut self,
+        tables: &Tables,
+        id: PoolId,
+        (before, after): (&Pool, &Pool),
+        root: TenantId,
+    ) {
+        let has_new_sharing = before.spec.shared_with != after.spec.shared_with;
+        // Sharing decides only about the gateways of other tenants. In a guest's pool, that may be any gateway.
+        let affects_all = before.defaults_to_single_address() != after.defaults_to_single_address()
+            || (has_new_sharing && after.tenant != root);
+        for (pool, other, step) in [
+            (before, after, AddOrRemove::Remove),
+            (after, before, AddOrRemove::Add),
+        ] {
+            self.add_or_remove_entries((id, pool), root, step);
+            let is_affected = |block: &PoolBlock| affects_all || !other.blocks.contains(block);
+            self.mark_named_and_contained(tables, pool, root, is_affected);
+        }
+        for block in after.blocks.iter().filter(|_| has_new_sharing) {
+            let key = |address, id| ((root, after.space.clone(), address), id);
+            let inside = key(block.cidr.first(), 0)..=key(block.cidr.last(), PoolId::MAX);
+            let guests = self.guest_gateways.range(inside);
+            self.dirty_addresses
+                .extend(guests.map(|(address, _)| address.clone()));
+        }
+    }
+
+    fn add_or_remove_entries(
+        &mut self,
+        (id, pool): (PoolId, &Pool),
+        root: TenantId,
+        step: AddOrRemove,
+    ) {
         for (address, role) in current_and_former_gateways(pool) {
+            let key = |tenant| ((tenant, pool.space.clone(), address), id);
             for tenant in [pool.tenant, root] {
-                let key = ((tenant, pool.space.clone(), address), id);
                 match step {
-                    AddOrRemove::Add => drop(self.pools_by_gateway.entry(key).or_insert(role)),
-                    AddOrRemove::Remove => drop(self.pools_by_gateway.remove(&key)),
+                    AddOrRemove::Add => {
+                        self.pools_by_gateway.entry(key(tenant)).or_insert(role);
+                    }
+                    AddOrRemove::Remove => drop(self.pools_by_gateway.remove(&key(tenant))),
                 }
             }
+            if pool.tenant != root {
+                match step {
+                    AddOrRemove::Add => self.guest_gateways.insert(key(root)),
+                    AddOrRemove::Remove => self.guest_gateways.remove(&key(root)),
+                };
+            }
         }
-        self.mark_gateways_changed(tables, pool, root);
     }
 
     /// Marks the gateways that a pool names or contains as changed.
     pub(crate) fn mark_gateways_changed(&mut self, tables: &Tables, pool: &Pool, root: TenantId) {
+        self.mark_named_and_contained(tables, pool, root, |_| true);
+    }
+
+    /// Marks the gateways that a pool or an ancestor names, and those inside the pool's affected blocks.
+    fn mark_named_and_contained(
+        &mut self,
+        tables: &Tables,
+        pool: &Pool,
+        root: TenantId,
+        is_affected: impl Fn(&PoolBlock) -> bool,
+    ) {
         let tenants: BTreeSet<TenantId> = pool_and_ancestors(tables, pool)
-            .map(|it| it.tenant)
+            .map(|above| above.tenant)
             .chain([root])
             .collect();
         let mut addresses: BTreeSet<Address> = current_and_former_gateways(pool)
@@ -57,17 +117,20 @@ impl GatewayIndex {
             .collect();
         addresses.extend(pool.gateways.keys());
         addresses.extend(
-            pool_and_ancestors(tables, pool).flat_map(|it| it.spec.network_config.next_hops()),
+            pool_and_ancestors(tables, pool)
+                .flat_map(|above| above.spec.network_config.next_hops()),
         );
         for block in &pool.blocks {
             // An ancestor's gateway decides where the same gateway of a descendant applies.
             addresses.extend(
                 pool_and_ancestors(tables, pool)
-                    .filter_map(|it| it.block_containing(block.cidr)?.gateway),
+                    .filter_map(|above| above.block_containing(block.cidr)?.gateway),
             );
-            for tenant in &tenants {
-                let inside = self.gateways_in_block(*tenant, &pool.space, block.cidr);
-                addresses.extend(inside.map(|(address, ..)| address));
+            if is_affected(block) {
+                for tenant in &tenants {
+                    let inside = self.gateways_in_block(*tenant, &pool.space, block.cidr);
+                    addresses.extend(inside.map(|(address, ..)| address));
+                }
             }
         }
         for tenant in tenants {

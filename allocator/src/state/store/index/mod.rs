@@ -325,8 +325,9 @@ impl StateIndexes {
             &new.network_config.routes,
             &after.next_hops,
         ) {
-            self.add_or_remove_gateways(tables, id, before, AddOrRemove::Remove);
-            self.add_or_remove_gateways(tables, id, after, AddOrRemove::Add);
+            let root = self.pool(id).expect("each pool is indexed").root_tenant;
+            self.gateways
+                .replace_pool(tables, id, (before, after), root);
         }
         self.update_pool_tries_and_policy(tables, id, after);
     }

@@ -28,6 +28,15 @@ impl StepBudget {
         !self.exceeded
     }
 
+    /// Runs `count` with a budget of at most `steps` of the remaining steps, and deducts the steps that it has taken.
+    pub(crate) fn with_at_most<T>(&mut self, steps: u32, count: impl FnOnce(&mut Self) -> T) -> T {
+        let share = steps.min(self.steps);
+        let mut part = Self::new(share);
+        let counted = count(&mut part);
+        self.steps = self.steps.saturating_sub(share.saturating_sub(part.steps));
+        counted
+    }
+
     /// Whether a step was refused.
     pub(crate) fn is_exceeded(&self) -> bool {
         self.exceeded

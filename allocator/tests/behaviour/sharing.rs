@@ -420,3 +420,31 @@ fn lookup_around_allocation_in_shared_pool_reports_partly_held() {
     let lookup = harness.state.lookup(&name("c"), &space, query).unwrap();
     assert!(!lookup.held_in_part);
 }
+
+#[test]
+fn cell_counts_a_guests_pool_as_used_whatever_it_holds() {
+    let mut harness = shared_pool_harness("10.0.0.0/24");
+    harness.create_pool(PoolSpec {
+        shared_with: Sharing::Everyone,
+        ..child_pool_spec("site", "p", "10.0.0.0/25")
+    });
+    harness.create_pool(PoolSpec {
+        tenant: name("b"),
+        source: PoolSource::Child {
+            parent: PoolRef {
+                name: name("site"),
+                ..shared_pool_ref()
+            },
+            block: ChildBlock::Cidr(parse_cidr("10.0.0.64/28")),
+        },
+        ..shared_pool_child_spec("b", "guest", 28)
+    });
+    harness.claim_block("own", "site", "10.0.0.1/32");
+    let grid = harness
+        .state
+        .cells(&name(TENANT), &name("p"), None, Some(24));
+    let allocator::cells::CellContent::Mixed(usage) = grid.unwrap().cells[0].content else {
+        panic!("the pool is partly used");
+    };
+    assert_eq!(usage.used.as_u128(), Some(16 + 1));
+}

@@ -1,7 +1,7 @@
 //! Shows a part of a pool as a grid of equal cells, with the usage of each cell, for the web console's map.
 //!
 //! Unlike `map`, this looks inside child pools. It reads at most one allocation per cell and pool
-//! level; everything smaller than a cell is counted from the tries.
+//! level; everything smaller than a cell is counted from the tries and from the pools' counters.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -14,6 +14,7 @@ use crate::free::{CidrTrie, StepBudget};
 use crate::record::{Holder, PoolId};
 use crate::state::find::pool_by_name_or_full_alias;
 use crate::state::store::Store;
+use crate::state::store::index::usage::SubtreeUsage;
 use crate::state::validation::invalid_field_rejection;
 use crate::state::views::reservation_kind;
 use crate::types::{Count, Name, Prefix, Rejection, add_counts, subtract_counts};
@@ -21,6 +22,8 @@ use crate::types::{Count, Name, Prefix, Rejection, add_counts, subtract_counts};
 /// Maximum number of trie nodes, child pools and exclusions that are visited for one cell. A /16 in which every other
 /// address is allocated takes about 1,040.
 const TRIE_STEPS_PER_CELL_MAX: u32 = 2_048;
+/// The same for all cells of a request together. It is enough for 256 such cells, and takes a few milliseconds.
+const TRIE_STEPS_PER_GRID_MAX: u32 = 270_000;
 
 /// Divides a CIDR of a pool into equal cells, and returns the content of each cell.
 /// Implements [`State::cells`](crate::State::cells).
@@ -53,8 +56,9 @@ pub(crate) fn pool_cells(
             allowed,
         ));
     }
-    let mut pools = BTreeMap::new();
-    let cells = subnets(cidr, length).map(|cell| map_cell_view(store, id, cell, &mut pools));
+    let (mut pools, mut budget) = (BTreeMap::new(), StepBudget::new(TRIE_STEPS_PER_GRID_MAX));
+    let cells =
+        subnets(cidr, length).map(|cell| map_cell_view(store, id, cell, &mut pools, &mut budget));
     let cells: Vec<CellView> = cells.collect();
     let pools = pools.into_iter().map(|((block, _), name)| (block, name));
     Ok(GridView {
@@ -72,6 +76,7 @@ fn map_cell_view(
     mut pool: PoolId,
     cidr: Prefix,
     pools: &mut BTreeMap<(Prefix, u8), Name>,
+    budget: &mut StepBudget,
 ) -> CellView {
     let tenant = store.pool(pool).tenant;
     let nodes = &store.index().nodes;
@@ -81,7 +86,11 @@ fn map_cell_view(
         let trie = trie.expect("a pool contains the cells of its blocks");
         let Some(id) = trie.covering_allocation(nodes, cidr) else {
             break match trie.overlapping_allocation(nodes, cidr) {
-                Some(_) => CellContent::Mixed(cell_usage(store, pool, cidr)),
+                Some(_) => {
+                    CellContent::Mixed(budget.with_at_most(TRIE_STEPS_PER_CELL_MAX, |budget| {
+                        cell_usage(store, pool, cidr, budget)
+                    }))
+                }
                 None => CellContent::Free,
             };
         };
@@ -119,9 +128,8 @@ fn map_cell_view(
     }
 }
 
-fn cell_usage(store: &Store, pool: PoolId, cell: Prefix) -> CellUsage {
-    let mut budget = StepBudget::new(TRIE_STEPS_PER_CELL_MAX);
-    let (used, excluded) = used_and_excluded_counts(store, pool, cell, &mut budget);
+fn cell_usage(store: &Store, pool: PoolId, cell: Prefix, budget: &mut StepBudget) -> CellUsage {
+    let (used, excluded) = used_and_excluded_counts(store, pool, cell, budget);
     CellUsage {
         used,
         excluded: excluded.min(used),
@@ -154,12 +162,20 @@ fn used_and_excluded_counts(
         if !block.contains(*part) || !budget.try_take_step() {
             break;
         }
-        if store.pool(*child).tenant == tenant {
-            let (used_below, excluded_below) =
-                used_and_excluded_counts(store, *child, *part, budget);
-            used = add_counts(subtract_counts(used, part.size()), used_below);
-            excluded = add_counts(excluded, excluded_below);
-        }
+        let below = store.pool_index(*child);
+        // A pool's counters cover all of its CIDRs, and also the private contents of other tenants' pools.
+        let has_counters =
+            below.tries.len() == 1 && !store.index().cross_tenant.has_guest_pool_inside(*part);
+        let (used_below, excluded_below) = if has_counters {
+            let SubtreeUsage { claimed, excluded } = below.subtree;
+            (add_counts(claimed, excluded), excluded)
+        } else if store.pool(*child).tenant == tenant {
+            used_and_excluded_counts(store, *child, *part, budget)
+        } else {
+            continue;
+        };
+        used = add_counts(subtract_counts(used, part.size()), used_below);
+        excluded = add_counts(excluded, excluded_below);
     }
     (used, excluded)
 }

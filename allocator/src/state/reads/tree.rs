@@ -64,7 +64,7 @@ fn pool_tree_node(store: &Store, id: PoolId) -> TreeNode {
         capacity,
         utilization_e4: utilization_e4(&capacity),
         fullness_e4: pool_fullness(store, id).ratio_e4(),
-        held_below: index.subtree_allocated,
+        held_below: index.subtree.claimed,
         labels: pool.spec.labels.clone(),
         children_total: len_to_u64(index.usage.child_pools.len()),
         children: Vec::new(),

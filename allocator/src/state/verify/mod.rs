@@ -27,7 +27,7 @@ use super::store::index::credentials::CredentialIndex;
 use super::store::index::edits::EditIndex;
 use super::store::index::ended::EndedAllocationIndex;
 use super::store::index::update_tenant_usage;
-use super::store::index::usage::{AddOrRemove, PoolUsage};
+use super::store::index::usage::{AddOrRemove, PoolUsage, SubtreeUsage};
 use super::store::interner::{StringInterner, slot_to_string_id};
 use super::store::memory::MemoryCounts;
 use super::store::persistence::build_history_indexes;
@@ -290,12 +290,15 @@ fn verify_pool_address_sums(
     store: &Store,
     allocations: &AllocationsByPool<'_>,
 ) -> Result<(), VerifyFailure> {
-    let mut below: BTreeMap<PoolId, Count> = BTreeMap::new();
+    let mut below: BTreeMap<PoolId, SubtreeUsage> = BTreeMap::new();
     for (_, allocation) in allocations.values().flatten() {
-        let mut next = allocation.claim().map(|_| allocation.pool);
+        let mut next = Some(allocation.pool);
         while let Some(id) = next {
-            AddOrRemove::Add
-                .apply_to_address_count(below.entry(id).or_default(), allocation.block.size());
+            let part = SubtreeUsage::of_allocation(allocation);
+            below
+                .entry(id)
+                .or_default()
+                .add_or_remove(part, AddOrRemove::Add);
             let above = store.tables().pools.get(id).and_then(|pool| pool.parent);
             next = above.map(|(parent, _)| parent);
         }
@@ -308,7 +311,7 @@ fn verify_pool_address_sums(
         let sizes = pool.blocks.iter().map(|block| block.cidr.size());
         let same = store.index().pool(id).is_some_and(|index| {
             index.usage == held
-                && index.subtree_allocated == below.get(&id).copied().unwrap_or_default()
+                && index.subtree == below.get(&id).copied().unwrap_or_default()
                 && index.total == sizes.fold(Count::ZERO, add_counts)
                 && index.available_address_count()
                     == index.count_allocatable_blocks(pool.family.bits())

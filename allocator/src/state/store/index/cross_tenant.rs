@@ -13,6 +13,8 @@ use super::usage::AddOrRemove;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct CrossTenantIndex {
     allocations: BTreeSet<(TenantId, Prefix, AllocationId)>,
+    /// The blocks of the child pools among them, of all tenants and spaces.
+    guest_pools: BTreeSet<(Prefix, AllocationId)>,
 }
 
 impl CrossTenantIndex {
@@ -46,8 +48,20 @@ impl CrossTenantIndex {
                     (pool.tenant, block, allocation),
                     step,
                 );
+                let entry = (block, allocation);
+                match step {
+                    AddOrRemove::Add if tables.pool(parent).tenant == pool.tenant => false,
+                    AddOrRemove::Add => self.guest_pools.insert(entry),
+                    AddOrRemove::Remove => self.guest_pools.remove(&entry),
+                };
             }
         }
+    }
+
+    /// Whether, in any space, a pool inside this block belongs to another tenant than its parent.
+    pub(crate) fn has_guest_pool_inside(&self, block: Prefix) -> bool {
+        let first = self.guest_pools.range((block, AllocationId::MIN)..).next();
+        first.is_some_and(|(guest, _)| block.contains(*guest))
     }
 
     /// A tenant's allocations after the given one, by address.

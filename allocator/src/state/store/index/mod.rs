@@ -34,7 +34,7 @@ use crate::record::{
     Allocation, AllocationId, Claim, Holder, Pool, PoolBlock, PoolId, Tenant, TenantId,
 };
 use crate::state::layout;
-use crate::types::{Count, Name, Phase, Prefix, Usage, block_quota_usage};
+use crate::types::{Name, Phase, Prefix, Usage, block_quota_usage};
 
 use super::keys::{claim_key, pool_key, tenant_key};
 use super::tables::{InconsistencyReason, Tables};
@@ -50,7 +50,7 @@ use owners::OwnerIndex;
 use pool::PoolIndex;
 use selectors::SelectorIndex;
 use suspects::SuspectIndex;
-use usage::AddOrRemove;
+use usage::{AddOrRemove, SubtreeUsage};
 
 /// All data that is derived from the records.
 #[derive(Debug, Default)]
@@ -464,8 +464,6 @@ impl StateIndexes {
                     allocation.block,
                     step,
                 );
-                let size = allocation.block.size();
-                self.update_subtree_usage(tables, Some(allocation.pool), size, step);
             }
             Holder::Child { .. } => {}
             Holder::Reservation { .. } => {
@@ -475,6 +473,8 @@ impl StateIndexes {
                 };
             }
         }
+        let part = SubtreeUsage::of_allocation(allocation);
+        self.update_subtree_usage(tables, Some(allocation.pool), part, step);
         Ok(())
     }
 
@@ -579,12 +579,12 @@ impl StateIndexes {
         &mut self,
         tables: &Tables,
         mut next: Option<PoolId>,
-        size: Count,
+        part: SubtreeUsage,
         step: AddOrRemove,
     ) {
         while let Some(id) = next {
             if let Some(index) = self.pool_mut(id) {
-                step.apply_to_address_count(&mut index.subtree_allocated, size);
+                index.subtree.add_or_remove(part, step);
             }
             next = tables
                 .pools

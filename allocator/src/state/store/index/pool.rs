@@ -11,7 +11,7 @@ use crate::state::store::tables::Tables;
 use crate::types::{Address, Count, Prefix, Strategy, add_counts, subtract_counts};
 
 use super::policy::PolicyViolationIndex;
-use super::usage::{AddOrRemove, PoolUsage};
+use super::usage::{AddOrRemove, PoolUsage, SubtreeUsage};
 use super::utilization::CidrsByUtilization;
 
 /// The derived data of one pool.
@@ -21,8 +21,7 @@ pub(crate) struct PoolIndex {
     pub(crate) tries: Vec<CidrTrie>,
     pub(crate) total: Count,
     pub(crate) usage: PoolUsage,
-    /// The addresses allocated to claims in this pool and its descendants.
-    pub(crate) subtree_allocated: Count,
+    pub(crate) subtree: SubtreeUsage,
     /// For `LeastUtilized`: the CIDRs by utilization.
     pub(crate) by_utilization: Option<CidrsByUtilization>,
     pub(crate) policy: PolicyViolationIndex,
@@ -52,7 +51,7 @@ impl PoolIndex {
             tries,
             total,
             usage: PoolUsage::default(),
-            subtree_allocated: Count::ZERO,
+            subtree: SubtreeUsage::default(),
             root_tenant: pool.tenant,
         }
     }

@@ -8,10 +8,9 @@ use core::ops::ControlFlow;
 
 use crate::record::{AllocationId, Pool, PoolId};
 use crate::state::store::tables::{RecordSwap, Tables};
-use crate::types::Count;
 
 use super::pool::PoolIndex;
-use super::usage::AddOrRemove;
+use super::usage::{AddOrRemove, SubtreeUsage};
 use super::{StateIndexes, grow_and_set_slot, id_to_index};
 
 impl StateIndexes {
@@ -47,7 +46,7 @@ impl StateIndexes {
         // The deepest first, so that nothing is subtracted from a pool twice.
         pools.sort_by_key(|(_, pool)| Reverse(pool.depth));
         for (id, pool) in pools {
-            let held = self.subtree_used_addresses(id);
+            let held = self.subtree_usage(id);
             self.update_subtree_usage(tables, pool.parent_id(), held, AddOrRemove::Remove);
             self.update_empty_pool_deadline(
                 id,
@@ -91,7 +90,7 @@ impl StateIndexes {
                 id,
                 (None, pool.delete_at_ms(tables.pool_statuses.get(id))),
             );
-            let held = self.subtree_used_addresses(id);
+            let held = self.subtree_usage(id);
             self.update_subtree_usage(tables, pool.parent_id(), held, AddOrRemove::Add);
         }
         self.update_free_space_for_ids(tables, lifted, AddOrRemove::Add);
@@ -141,9 +140,9 @@ impl StateIndexes {
         }
     }
 
-    fn subtree_used_addresses(&self, id: PoolId) -> Count {
+    fn subtree_usage(&self, id: PoolId) -> SubtreeUsage {
         let index = self.pools.get(id_to_index(id)).and_then(Option::as_deref);
-        index.map_or(Count::ZERO, |index| index.subtree_allocated)
+        index.map(|index| index.subtree).unwrap_or_default()
     }
 }
 

@@ -28,6 +28,33 @@ impl AddOrRemove {
     }
 }
 
+/// The addresses that are taken in a pool and its descendants, apart from the blocks of the pools themselves.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct SubtreeUsage {
+    /// The addresses that claims hold, or keep during a grace period.
+    pub(crate) claimed: Count,
+    /// The addresses that the pools reserve themselves.
+    pub(crate) excluded: Count,
+}
+
+impl SubtreeUsage {
+    /// What one allocation adds to the usage of its pool and of each ancestor.
+    pub(crate) fn of_allocation(allocation: &Allocation) -> Self {
+        let (size, none) = (allocation.block.size(), Count::ZERO);
+        let (claimed, excluded) = match allocation.holder {
+            Holder::Claim(_) => (size, none),
+            Holder::Reservation { .. } => (none, size),
+            Holder::Child { .. } => (none, none),
+        };
+        Self { claimed, excluded }
+    }
+
+    pub(crate) fn add_or_remove(&mut self, part: Self, step: AddOrRemove) {
+        step.apply_to_address_count(&mut self.claimed, part.claimed);
+        step.apply_to_address_count(&mut self.excluded, part.excluded);
+    }
+}
+
 /// The usage counters of a pool.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct PoolUsage {

@@ -70,6 +70,53 @@ impl Page {
     }
 }
 
+/// Some pages of a snapshot, with the sum of their records' hashes. Hashing is a large part of loading a state, so
+/// several threads may each fill a value of this type for `State::from_hashed_pages`.
+#[derive(Default)]
+pub struct HashedPages {
+    pub(crate) pages: Vec<(PageKey, Page)>,
+    pub(crate) digest: DigestSum,
+}
+
+/// A part of the work of loading a state, which does not depend on the other parts.
+pub type LoadJob<'a> = Box<dyn FnOnce() + Send + 'a>;
+
+impl HashedPages {
+    /// Hashes a page's records, and adds the page.
+    pub fn push(&mut self, key: PageKey, page: Page) {
+        match &page.0 {
+            // The digest of the metadata is added when the state is complete.
+            Body::Meta(_) => {}
+            Body::Tenants(leaf) => self.hash_leaf(key, leaf),
+            Body::Pools(leaf) => self.hash_leaf(key, leaf),
+            Body::Contents(leaf) => self.hash_leaf(key, leaf),
+            Body::Allocations(leaf) => self.hash_leaf(key, leaf),
+            Body::Texts(leaf) => self.hash_leaf(key, leaf),
+            Body::Events(leaf) => self.hash_leaf(key, leaf),
+            Body::Ended(leaf) => self.hash_leaf(key, leaf),
+            Body::Scopes(leaf) => self.hash_leaf(key, leaf),
+            Body::Suspects(leaf) => self.hash_leaf(key, leaf),
+            Body::Credentials(leaf) => self.hash_leaf(key, leaf),
+            Body::Classes(leaf) => self.hash_leaf(key, leaf),
+            Body::Replaced(leaf) => self.hash_leaf(key, leaf),
+        }
+        self.pages.push((key, page));
+    }
+
+    fn hash_leaf<T: Serialize, const N: usize>(&mut self, key: PageKey, leaf: &LeafPage<T, N>) {
+        self.digest
+            .add_table(key.table, leaf.indexed_records(key.index));
+    }
+}
+
+impl fmt::Debug for HashedPages {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("HashedPages")
+            .field("page_count", &self.pages.len())
+            .finish_non_exhaustive()
+    }
+}
+
 /// The contents of a page: the metadata with the state's digest, or the records of one leaf.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Body {

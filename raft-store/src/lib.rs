@@ -23,6 +23,7 @@ mod observer;
 mod open;
 mod runtime;
 mod snapshot;
+mod state_loader;
 mod state_machine;
 mod store;
 pub mod types;

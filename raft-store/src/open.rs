@@ -169,13 +169,10 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
     });
     let instance = directory.get().instance;
     // The log is read first, so that the buffer for a whole segment and the state are not in memory together.
-    let examined = wal::scan_log(&location, &wal_options);
-    // Do this before any other check can fail: a store that was opened but not confirmed counts as corrupt.
-    let opened = load_or_reset_checkpoint(backend.as_ref(), instance);
-    let examined = examined.map_err(log_error)?;
+    let examined = wal::scan_log(&location, &wal_options).map_err(log_error)?;
     let snapshots = Arc::new(SnapshotDirectory::open(env, dir.join("snapshots"))?);
-    let (store, checkpoint) = opened?;
-    let chosen = choose_initial_state(node, &examined, checkpoint, &snapshots)?;
+    let (store, chosen) =
+        load_initial_state(node, instance, &examined, backend.as_ref(), &snapshots)?;
     // A snapshot was received, and the node crashed before the log was reset.
     let begins_after = chosen.loaded.last.filter(|last| {
         examined.last_purged_id().map(|id| id.index) < Some(last.index)
@@ -193,7 +190,7 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
     let snapshot_at = snapshots
         .current()
         .and_then(|current| current.meta.last_log_id);
-    let durable = Arc::new(DurabilityTracker::new(chosen.checkpoint_at, snapshot_at));
+    let durable = Arc::new(DurabilityTracker::new(chosen.checkpoint.last, snapshot_at));
     let (log, mut cores) = wal::start_log_workers(
         env,
         &location,
@@ -364,8 +361,9 @@ fn wal_location(env: &Arc<dyn Env>, dir: &Path, directory: &Directory) -> WalLoc
 fn load_or_reset_checkpoint(
     backend: &dyn AppliedBackend,
     instance: u128,
+    snapshot_index: Option<u64>,
 ) -> Result<(Box<dyn AppliedStore>, LoadedCheckpoint), OpenError> {
-    let reason = match load_checkpoint(backend, instance) {
+    let reason = match load_checkpoint(backend, instance, snapshot_index) {
         Ok(opened) => return Ok(opened),
         Err(error) => {
             tracing::error!(error = %format_error_chain(&error), "the applied store cannot be used");
@@ -382,15 +380,19 @@ fn load_or_reset_checkpoint(
         }
     };
     backend.move_aside(reason).map_err(OpenError::Applied)?;
-    load_checkpoint(backend, instance).map_err(|error| OpenError::Applied(io::Error::other(error)))
+    load_checkpoint(backend, instance, snapshot_index)
+        .map_err(|error| OpenError::Applied(io::Error::other(error)))
 }
 
 fn load_checkpoint(
     backend: &dyn AppliedBackend,
     instance: u128,
+    snapshot_index: Option<u64>,
 ) -> Result<(Box<dyn AppliedStore>, LoadedCheckpoint), CheckpointError> {
+    // No other check may fail between opening and confirming: a store that was opened but not confirmed counts as
+    // corrupt.
     let mut store = backend.open().map_err(CheckpointError::Store)?;
-    let loaded = checkpoint::read_checkpoint(store.as_mut(), instance);
+    let loaded = checkpoint::read_checkpoint(store.as_mut(), instance, snapshot_index);
     let is_unjudged =
         matches!(&loaded, Err(CheckpointError::Store(error)) if is_environment_error(error));
     if loaded.is_ok() || is_unjudged {
@@ -404,18 +406,21 @@ fn load_checkpoint(
 struct InitialState {
     loaded: LoadedState,
     checkpoint: LoadedCheckpoint,
-    /// The last entry in the checkpoint, whether or not it is the state to start from.
-    checkpoint_at: Option<LogId>,
     from_checkpoint: bool,
 }
 
-/// Chooses the state to start from, by invariants 1 and 2 of the module.
-fn choose_initial_state(
+/// Opens the checkpoint store, and loads the state to start from, by invariants 1 and 2 of the module. Only one state is
+/// built, unless the newer snapshot turns out to be unusable.
+fn load_initial_state(
     node: u64,
+    instance: u128,
     log: &ScannedLog,
-    mut checkpoint: LoadedCheckpoint,
+    backend: &dyn AppliedBackend,
     snapshots: &SnapshotDirectory,
-) -> Result<InitialState, OpenError> {
+) -> Result<(Box<dyn AppliedStore>, InitialState), OpenError> {
+    let snapshot_index =
+        (snapshots.current()).and_then(|current| Some(current.meta.last_log_id?.index));
+    let (store, mut checkpoint) = load_or_reset_checkpoint(backend, instance, snapshot_index)?;
     let (purged, last) = (log.last_purged_id(), log.last());
     let index = |id: Option<LogId>| id.map(|id| id.index);
     let judge = |what, at: Option<LogId>| -> Result<(), OpenError> {
@@ -443,8 +448,7 @@ fn choose_initial_state(
             _ => Ok(()),
         }
     };
-    let loaded = checkpoint.loaded.take();
-    let checkpoint_at = loaded.as_ref().and_then(|loaded| loaded.last);
+    let (loaded, checkpoint_at) = (checkpoint.loaded.take(), checkpoint.last);
     judge("applied store", checkpoint_at)?;
     if let Some(current) = snapshots.current() {
         judge("snapshot", current.meta.last_log_id)?;
@@ -455,49 +459,46 @@ fn choose_initial_state(
                         index = index(loaded.last),
                         "the state is loaded from a snapshot"
                     );
-                    return Ok(InitialState {
+                    let initial = InitialState {
                         loaded,
                         checkpoint,
-                        checkpoint_at,
                         from_checkpoint: false,
-                    });
+                    };
+                    return Ok((store, initial));
                 }
                 Ok(_) => {}
                 Err(error) => {
                     tracing::error!(error = %format_error_chain(&error), "the snapshot cannot be used and is moved aside");
                     snapshots.quarantine_current()?;
-                    // If that snapshot justified the checkpoint, nothing does any more.
-                    judge("applied store", checkpoint_at)?;
+                    // Start over without a snapshot. That builds the checkpoint's state, and judges it by the log alone.
+                    drop(store);
+                    return load_initial_state(node, instance, log, backend, snapshots);
                 }
             }
         }
     }
-    match (loaded, purged) {
+    let (loaded, from_checkpoint) = match (loaded, purged) {
         (Some(loaded), purged) if index(checkpoint_at) >= index(purged) => {
             tracing::info!(
                 index = index(loaded.last),
                 "the state is loaded from the last checkpoint"
             );
-            Ok(InitialState {
-                loaded,
-                checkpoint,
-                checkpoint_at,
-                from_checkpoint: true,
-            })
+            (loaded, true)
         }
-        (_, Some(purged)) => Err(OpenError::NoState { node, purged }),
+        (_, Some(purged)) => return Err(OpenError::NoState { node, purged }),
         (_, None) => {
             if last.is_some() {
                 tracing::warn!(
                     "no checkpoint or snapshot found; the state is replayed from the whole log"
                 );
             }
-            Ok(InitialState {
-                loaded: LoadedState::empty(),
-                checkpoint,
-                checkpoint_at,
-                from_checkpoint: false,
-            })
+            (LoadedState::empty(), false)
         }
-    }
+    };
+    let initial = InitialState {
+        loaded,
+        checkpoint,
+        from_checkpoint,
+    };
+    Ok((store, initial))
 }

@@ -91,6 +91,13 @@ impl<T, const N: usize> LeafPage<T, N> {
             .filter_map(|(slot, record)| Some((slot, record.as_ref()?)))
     }
 
+    /// The records with their indexes in the table, given the page's number.
+    pub(crate) fn indexed_records(&self, page: u64) -> impl Iterator<Item = (u64, &T)> {
+        let first = page.wrapping_shl(N.trailing_zeros());
+        self.records()
+            .map(move |(slot, record)| (first | u64::try_from(slot).unwrap_or(0), record))
+    }
+
     /// Whether the page has no records left.
     pub(crate) fn is_empty(&self) -> bool {
         self.records.iter().all(Option::is_none)
@@ -269,12 +276,8 @@ impl<T, const N: usize> CowPages<T, N> {
 
     /// The records in index order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, &T)> {
-        self.leaves().flat_map(|(page, leaf)| {
-            leaf.records().map(move |(slot, record)| {
-                let first = page.wrapping_shl(N.trailing_zeros());
-                (first | u64::try_from(slot).unwrap_or(0), record)
-            })
-        })
+        self.leaves()
+            .flat_map(|(page, leaf)| leaf.indexed_records(page))
     }
 
     /// An index beyond all existing pages.

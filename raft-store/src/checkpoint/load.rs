@@ -2,20 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use allocator::State;
-use allocator::snapshot::{Page, PageKey};
+use allocator::snapshot::PageKey;
 
 use super::layout::{CheckpointRowKey, CurrentRecord, ManifestRecord, PageVersion};
 use super::{AppliedStore, CheckpointError};
 use crate::applied::LoadedState;
 use crate::codec::{self, Record};
-use crate::snapshot::format::PageRecord;
+use crate::state_loader::{DecodedPages, PageDecoder, PageError, decode_pages};
+use crate::types::LogId;
 
 /// The contents of a checkpoint store.
 #[derive(Debug)]
 pub(crate) struct LoadedCheckpoint {
-    /// The state, if a checkpoint was ever completed.
+    /// The state, if a checkpoint was ever completed and no snapshot is newer.
     pub(crate) loaded: Option<LoadedState>,
+    /// The last entry in the checkpoint.
+    pub(crate) last: Option<LogId>,
     /// The pages of the current checkpoint.
     pub(super) manifest: BTreeMap<PageKey, PageVersion>,
     /// The keys of the manifest's rows.
@@ -26,54 +28,51 @@ pub(crate) struct LoadedCheckpoint {
     pub(super) orphans: Vec<Vec<u8>>,
 }
 
-/// Reads and verifies all rows, and builds the state.
+/// Reads and verifies all rows, and builds the state. If a snapshot reaches `snapshot_index` and the checkpoint does
+/// not, the node starts from that snapshot. The checkpoint's pages are then only compared with their checksums.
 pub(crate) fn read_checkpoint(
     store: &mut dyn AppliedStore,
     instance: u128,
+    snapshot_index: Option<u64>,
 ) -> Result<LoadedCheckpoint, CheckpointError> {
-    let mut reading = CheckpointRowScan::default();
+    let mut reading = CheckpointRowScan {
+        snapshot_index,
+        ..CheckpointRowScan::default()
+    };
     let mut failed = None;
-    let scanned = store.scan(&mut |key, value| {
-        if failed.is_none()
-            && let Err(error) = reading.visit_row(key, value, instance)
-        {
-            failed = Some(error);
-        }
+    let (scanned, pages) = decode_pages(|decoder| {
+        store.scan(&mut |key, value| {
+            if failed.is_none()
+                && let Err(error) = reading.visit_row(key, value, instance, decoder)
+            {
+                failed = Some(error);
+            }
+        })
     });
     scanned.map_err(CheckpointError::Store)?;
-    match failed {
-        Some(error) => Err(error),
-        None => reading.finish(store.has_completed_checkpoint()),
+    if let Some(error) = failed {
+        return Err(error);
     }
-}
-
-/// Checks and decodes a page.
-fn decode_page(
-    key: PageKey,
-    version: PageVersion,
-    bytes: &[u8],
-) -> Result<(PageKey, Page), CheckpointError> {
-    let PageKey { table, index } = key;
-    if bytes.len() != version.size as usize || crc32c::crc32c(bytes) != version.checksum {
-        return Err(corruption_error(format!("page {table}/{index} is corrupt")));
-    }
-    let record: PageRecord = codec::decode(bytes).map_err(CheckpointError::Record)?;
-    if record.key != key {
-        return Err(corruption_error(format!(
-            "page {table}/{index} is stored under another key"
-        )));
-    }
-    Ok((key, record.page))
+    let pages = pages.map_err(|error| match error {
+        PageError::Record(source) => CheckpointError::Record(source),
+        PageError::WrongKey(PageKey { table, index }) => {
+            corruption_error(format!("page {table}/{index} is stored under another key"))
+        }
+    })?;
+    reading.finish(pages, store.has_completed_checkpoint())
 }
 
 /// The state of a scan over the rows.
 #[derive(Default)]
 struct CheckpointRowScan {
+    /// The index of the last entry in the newest snapshot.
+    snapshot_index: Option<u64>,
     current: Option<CurrentRecord>,
     manifest_bytes: Vec<u8>,
     manifest_rows: Vec<Vec<u8>>,
     manifest: Option<BTreeMap<PageKey, PageVersion>>,
-    pages: Vec<(PageKey, Page)>,
+    /// The number of pages that are complete and match their checksums.
+    page_count: usize,
     /// The parts read so far of the current page.
     partial_page: Vec<u8>,
     highest_number: u64,
@@ -87,6 +86,7 @@ impl CheckpointRowScan {
         key: &[u8],
         value: &[u8],
         instance: u128,
+        decoder: &mut PageDecoder<'_, '_>,
     ) -> Result<(), CheckpointError> {
         match CheckpointRowKey::decode(key) {
             Some(CheckpointRowKey::Current) => {
@@ -119,7 +119,7 @@ impl CheckpointRowScan {
                     .copied();
                 match version {
                     Some(version) if version.cut == checkpoint => {
-                        self.add_page_part(page, version, part, value)?;
+                        self.add_page_part(page, version, part, value, decoder)?;
                     }
                     _ => self.orphans.push(key.to_vec()),
                 }
@@ -158,30 +158,53 @@ impl CheckpointRowScan {
         version: PageVersion,
         part: u32,
         value: &[u8],
+        decoder: &mut PageDecoder<'_, '_>,
     ) -> Result<(), CheckpointError> {
         if part == 0 {
-            self.partial_page = Vec::with_capacity(value.len());
+            self.partial_page.clear();
         }
         self.partial_page.extend_from_slice(value);
         if part + 1 < version.part_count() {
             return Ok(());
         }
-        let bytes = std::mem::take(&mut self.partial_page);
-        self.pages.push(decode_page(key, version, &bytes)?);
+        let (bytes, PageKey { table, index }) = (&self.partial_page, key);
+        if bytes.len() != version.size as usize || crc32c::crc32c(bytes) != version.checksum {
+            return Err(corruption_error(format!("page {table}/{index} is corrupt")));
+        }
+        if !self.is_superseded() {
+            decoder.push(bytes, Some(key));
+        }
+        self.partial_page.clear();
+        self.page_count += 1;
         Ok(())
     }
 
+    /// The last entry in the current checkpoint.
+    fn last(&self) -> Option<LogId> {
+        self.current.as_ref()?.last.map(Into::into)
+    }
+
+    fn is_superseded(&self) -> bool {
+        self.current.is_some() && self.snapshot_index > self.last().map(|id| id.index)
+    }
+
     /// All rows have been seen.
-    fn finish(mut self, completed: bool) -> Result<LoadedCheckpoint, CheckpointError> {
+    fn finish(
+        mut self,
+        pages: DecodedPages,
+        completed: bool,
+    ) -> Result<LoadedCheckpoint, CheckpointError> {
+        let (last, is_superseded) = (self.last(), self.is_superseded());
         self.ensure_manifest_decoded()?;
         let manifest = self.manifest.unwrap_or_default();
-        let missing = manifest.len() - self.pages.len();
+        let missing = manifest.len() - self.page_count;
         if missing > 0 {
             return Err(corruption_error(format!(
                 "{missing} of {} pages are missing",
                 manifest.len()
             )));
         }
+        let current_number = self.current.as_ref().map_or(0, |current| current.cut);
         let loaded = match self.current {
             None if completed => {
                 return Err(corruption_error(
@@ -189,17 +212,17 @@ impl CheckpointRowScan {
                 ));
             }
             None => None,
+            Some(_) if is_superseded => None,
             Some(current) => {
-                let state = State::from_pages(self.pages).map_err(CheckpointError::State)?;
+                let state = pages.into_state().map_err(CheckpointError::State)?;
                 if state.digest() != current.digest {
                     return Err(corruption_error(
                         "its state does not match the stored digest".to_owned(),
                     ));
                 }
-                self.highest_number = self.highest_number.max(current.cut);
                 Some(LoadedState {
                     state,
-                    last: current.last.map(Into::into),
+                    last,
                     membership: current.membership.into(),
                     digest_mark: current.mark,
                 })
@@ -207,9 +230,10 @@ impl CheckpointRowScan {
         };
         Ok(LoadedCheckpoint {
             loaded,
+            last,
             manifest,
             manifest_rows: self.manifest_rows,
-            highest_number: self.highest_number,
+            highest_number: self.highest_number.max(current_number),
             orphans: self.orphans,
         })
     }

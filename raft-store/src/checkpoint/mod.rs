@@ -8,7 +8,8 @@
 //!    until a later checkpoint has become current and is synced.
 //! 2. A checkpoint's rows are synced before it becomes current, which is a write of that single row.
 //! 3. No value is larger than `ROW_VALUE_BYTES_MAX`; larger pages are split.
-//! 4. Loading verifies each page against the size and checksum in the manifest, and the state against its digest.
+//! 4. Loading verifies each page against the size and checksum in the manifest. If the state is built, it is also
+//!    verified against its digest.
 
 mod layout;
 mod load;

@@ -5,6 +5,7 @@
 //!
 //! Invariants:
 //! 1. `env::real` is the only module in the workspace that reads a clock or spawns a thread for a worker ("core").
+//!    The threads that load a large state have ended when the load returns, and do not affect its result.
 //! 2. All durable data goes through [`Fs`]. The exception is sled, which calls the operating system itself; the
 //!    simulation replaces it through `AppliedStore`.
 //! 3. A core never blocks on another core. A driver runs it step by step, and it returns [`Next`] to schedule its next

@@ -9,7 +9,6 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use allocator::State;
 use allocator::recovery::Completeness;
 use allocator::snapshot::{Page, PageKey};
 use serde::{Deserialize, Serialize};
@@ -18,6 +17,7 @@ use super::{SnapshotError, SnapshotFile};
 use crate::applied::{DigestMark, LoadedState};
 use crate::codec::{self, DecodeError, Record, STATE_VERSION, SnapshotMetaRecord};
 use crate::env::File;
+use crate::state_loader::{PageError, decode_pages};
 use crate::types::SnapshotMeta;
 use crate::zeros::resize_with_zeros;
 
@@ -398,31 +398,21 @@ pub(crate) fn load_snapshot_file(
         digest,
         ..
     } = reading.read_header()?;
-    let mut read = 0;
-    let mut failed = None;
-    let pages = std::iter::from_fn(|| {
-        let record = match reading.read_page(read) {
-            Ok(None) => return None,
-            Ok(Some(bytes)) => codec::decode::<PageRecord>(bytes),
-            Err(error) => {
-                failed = Some(error);
-                return None;
-            }
-        };
-        read += 1;
-        match record {
-            Ok(PageRecord { key, page }) => Some((key, page)),
-            Err(source) => {
-                failed = Some(reading.decode_error(source));
-                None
-            }
+    let (read, pages) = decode_pages(|decoder| {
+        let mut count = 0;
+        while let Some(bytes) = reading.read_page(count)? {
+            decoder.push(bytes, None);
+            count += 1;
         }
+        Ok(())
     });
-    let state = State::from_pages(pages);
-    // A read error explains why the state is incomplete, so it takes precedence.
-    if let Some(error) = failed {
-        return Err(error);
-    }
+    // Reading ends at its first error, so a page that cannot be decoded comes earlier in the file.
+    let pages = pages.map_err(|error| match error {
+        PageError::Record(source) => reading.decode_error(source),
+        PageError::WrongKey(_) => reading.corruption_error("a page has the wrong key"),
+    })?;
+    read?;
+    let state = pages.into_state();
     let path = || snapshot.path().to_owned();
     let state = state.map_err(|source| SnapshotError::State {
         path: path(),

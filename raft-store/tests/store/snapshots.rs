@@ -336,3 +336,42 @@ fn snapshot_is_due_by_log_size_and_purge_keeps_recent_entries() {
         );
     });
 }
+
+#[test]
+fn older_checkpoint_is_loaded_if_the_newer_snapshot_is_no_state() {
+    let host = SimHost::new(1);
+    let checkpointed = run_simulated_process(async {
+        let mut store = host.open().expect("a new directory opens");
+        append_and_apply(&mut store, (1..=3).map(|index| sample_entry(1, index))).await;
+        assert!(store.control.checkpoint().await);
+        let checkpointed = state_digest(&store);
+        append_and_apply(&mut store, (4..=5).map(|index| sample_entry(1, index))).await;
+        build_snapshot(&mut store).await;
+        checkpointed
+    });
+    host.disk.kill();
+    let mut files = host.disk.files().into_iter().map(|(path, _)| path);
+    let snapshot = files.find(|path| path.to_string_lossy().ends_with(".built.snapshot"));
+    let snapshot = snapshot.expect("the snapshot is there");
+    // Change a tenant's name, and correct the checksum, so that only loading the state finds the damage.
+    let sound = host.read_file(&snapshot);
+    let mut forged = sound.clone();
+    let end = forged.len() - 4;
+    let name_at = sound
+        .windows(3)
+        .position(|bytes| bytes == b"1-5")
+        .expect("a tenant's name");
+    forged[name_at] = b'7';
+    let checksum = crc32c::crc32c(&forged[..end]);
+    forged[end..].copy_from_slice(&checksum.to_le_bytes());
+    for (offset, (sound, forged)) in sound.iter().zip(&forged).enumerate() {
+        host.disk
+            .damage(&snapshot, offset, sound ^ forged)
+            .expect("the byte is there");
+    }
+    run_simulated_process(async {
+        let store = host.open().expect("the checkpoint is sound");
+        assert_eq!(store.applied.last(), Some(log_id(1, 3)));
+        assert_eq!(state_digest(&store), checkpointed);
+    });
+}

@@ -10,7 +10,7 @@ mod status;
 
 use alloc::vec::Vec;
 
-use crate::snapshot::{LoadError, Page, PageKey, Snapshot};
+use crate::snapshot::{HashedPages, LoadError, LoadJob, Page, PageKey, Snapshot};
 use crate::types::{Answer, Entry, Envelope, Position, Rejection, Stamp};
 
 use super::commands::{command_apply, dry_run, entry_begin, entry_end, memory_refusal};
@@ -99,6 +99,18 @@ impl State {
     /// [`LoadError`]: a page is missing, duplicated or corrupt.
     pub fn from_pages(pages: impl IntoIterator<Item = (PageKey, Page)>) -> Result<Self, LoadError> {
         Store::from_pages(pages).map(|store| Self { store })
+    }
+
+    /// Like [`Self::from_pages`], for a caller that has threads. `parts` together have each page once. `run_jobs` must
+    /// run all jobs that it gets before it returns, in any order or in parallel.
+    ///
+    /// # Errors
+    /// [`LoadError`]: a page is missing, duplicated or corrupt.
+    pub fn from_hashed_pages(
+        parts: Vec<HashedPages>,
+        run_jobs: &dyn Fn(Vec<LoadJob<'_>>),
+    ) -> Result<Self, LoadError> {
+        Store::from_hashed_pages(parts, run_jobs).map(|store| Self { store })
     }
 
     /// Recomputes all derived data from the records and compares it. This costs far more than any command, so use it

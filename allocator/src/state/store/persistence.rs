@@ -1,14 +1,16 @@
 //! Takes a snapshot of the state, and rebuilds a state with its indexes from a snapshot's pages.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use crate::cow_pages::LeafPage;
 use crate::ordered_index::IndexKey;
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{Holder, InternedStringId, Meta, table};
-use crate::snapshot::{Body, LoadError, Page, PageKey, Snapshot};
+use crate::snapshot::{Body, HashedPages, LoadError, LoadJob, Page, PageKey, Snapshot};
 
 use super::Store;
 use super::index::StateIndexes;
@@ -46,14 +48,29 @@ impl Store {
         }
     }
 
-    /// Builds a store and its indexes from a snapshot's pages.
+    /// Builds a store and its indexes from a snapshot's pages, on this thread.
     /// Implements [`State::from_pages`](crate::State::from_pages).
     pub(crate) fn from_pages(
         pages: impl IntoIterator<Item = (PageKey, Page)>,
     ) -> Result<Self, LoadError> {
+        let mut hashed = HashedPages::default();
+        for (key, page) in pages {
+            hashed.push(key, page);
+        }
+        let run_in_turn = |jobs: Vec<LoadJob<'_>>| jobs.into_iter().for_each(|job| job());
+        Self::from_hashed_pages(Vec::from([hashed]), &run_in_turn)
+    }
+
+    /// Builds a store from a snapshot's pages, and lets `run_jobs` build its indexes.
+    /// Implements [`State::from_hashed_pages`](crate::State::from_hashed_pages).
+    pub(crate) fn from_hashed_pages(
+        parts: Vec<HashedPages>,
+        run_jobs: &dyn Fn(Vec<LoadJob<'_>>),
+    ) -> Result<Self, LoadError> {
         let mut store = Self::new();
         let mut counters = None;
-        for (key, page) in pages {
+        store.digest_sum = (parts.iter()).fold(0, |sum, part| part.digest.sum.wrapping_add(sum));
+        for (key, page) in parts.into_iter().flat_map(|part| part.pages) {
             let placed = match page.0 {
                 Body::Meta(found) => {
                     let first = counters.replace(*found).is_none();
@@ -72,14 +89,12 @@ impl Store {
         let (meta, written) = counters.ok_or(LoadError::MetaMissing)?;
         store.restore_history_sequence_range(&meta)?;
         store.meta = meta;
-        store.digest_sum = store.current_snapshot().records_digest();
-        store.memory = MemoryCounts::from_tables(&store.tables);
         let found = store.digest();
         if found != written {
             return Err(LoadError::DigestMismatch { written, found });
         }
         store
-            .rebuild_all_indexes()
+            .rebuild_all_indexes(run_jobs)
             .map_err(|what| LoadError::Inconsistent(String::from(what)))?;
         if planted(Bug::LeaseForgotten) {
             store.inject_lease_forgotten_bug();
@@ -160,15 +175,56 @@ impl Store {
     }
 
     /// Builds all derived data from the records, and reports any contradiction between them.
-    fn rebuild_all_indexes(&mut self) -> Result<(), InconsistencyReason> {
-        build_object_indexes(&self.tables, &mut self.index)?;
-        self.index.gateways.dirty_addresses.clear();
-        self.index.edits = EditIndex::from_tables(&self.tables);
-        build_history_indexes(&self.tables, &mut self.interner, &mut self.index.ended)
+    fn rebuild_all_indexes(
+        &mut self,
+        run_jobs: &dyn Fn(Vec<LoadJob<'_>>),
+    ) -> Result<(), InconsistencyReason> {
+        let (tables, index) = (&self.tables, &mut self.index);
+        let (mut names, mut holders) = (StateIndexes::default(), StateIndexes::default());
+        let (mut ended, mut edits) = (EndedAllocationIndex::default(), EditIndex::default());
+        let mut results = [Err("an index was not built"); 5];
+        let [
+            objects_built,
+            names_built,
+            holders_built,
+            history_built,
+            rest_built,
+        ] = &mut results;
+        // The longest jobs come first, so that the others fill the time until those end.
+        let jobs: [LoadJob<'_>; 5] = [
+            Box::new(|| {
+                *names_built = (tables.allocations.iter())
+                    .try_for_each(|(id, allocation)| names.claim_name_add(tables, id, allocation));
+            }),
+            Box::new(|| *objects_built = build_object_indexes(tables, index)),
+            Box::new(|| {
+                *holders_built = (tables.allocations.iter()).try_for_each(|(id, allocation)| {
+                    holders.claim_holder_add(tables, id, allocation)
+                });
+            }),
+            Box::new(|| {
+                *history_built = build_history_indexes(tables, &mut self.interner, &mut ended)
+            }),
+            Box::new(|| {
+                (edits, self.memory) = (
+                    EditIndex::from_tables(tables),
+                    MemoryCounts::from_tables(tables),
+                );
+                *rest_built = Ok(());
+            }),
+        ];
+        run_jobs(jobs.into());
+        results.into_iter().collect::<Result<(), _>>()?;
+        (index.claim_names, index.claims) = (names.claim_names, names.claims);
+        index.owners.claims = holders.owners.claims;
+        index.owners.grace_blocks = holders.owners.grace_blocks;
+        (index.lifecycle, index.ended, index.edits) = (holders.lifecycle, ended, edits);
+        index.gateways.dirty_addresses.clear();
+        Ok(())
     }
 }
 
-/// Indexes the current objects.
+/// Indexes the current objects, but not the names, owners and lifecycles of claims.
 fn build_object_indexes(
     tables: &Tables,
     index: &mut StateIndexes,
@@ -201,7 +257,7 @@ fn build_object_indexes(
         {
             return Err("a block is held for a child pool that is not there");
         }
-        index.allocation_add(tables, id, allocation)?;
+        index.allocation_place(tables, id, allocation)?;
     }
     for (id, content) in tables.pool_statuses.iter() {
         let pool = tables.pools.get(id).ok_or("a content record has no pool")?;

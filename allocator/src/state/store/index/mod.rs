@@ -423,8 +423,21 @@ impl StateIndexes {
         id: AllocationId,
         allocation: &Allocation,
     ) -> Result<(), InconsistencyReason> {
-        self.update_free_space(tables, id, allocation, AddOrRemove::Add)?;
-        self.claim_add(tables, id, allocation)
+        self.allocation_place(tables, id, allocation)?;
+        self.claim_name_add(tables, id, allocation)?;
+        self.claim_holder_add(tables, id, allocation)
+    }
+
+    /// Adds an allocation to its pool's free-space trie and counters, and to its class.
+    pub(super) fn allocation_place(
+        &mut self,
+        tables: &Tables,
+        id: AllocationId,
+        allocation: &Allocation,
+    ) -> Result<(), InconsistencyReason> {
+        self.classes
+            .add_or_remove_claim(id, allocation, AddOrRemove::Add);
+        self.update_free_space(tables, id, allocation, AddOrRemove::Add)
     }
 
     /// Adds an allocation to the free-space trie and the counters, or removes it.
@@ -512,7 +525,10 @@ impl StateIndexes {
         before: &Allocation,
     ) {
         let allocation = tables.allocation(id);
-        self.claim_add(tables, id, allocation)
+        self.classes
+            .add_or_remove_claim(id, allocation, AddOrRemove::Add);
+        self.claim_name_add(tables, id, allocation)
+            .and_then(|()| self.claim_holder_add(tables, id, allocation))
             .expect("the change was validated");
         if let Some(index) = self.pool_mut(allocation.pool) {
             index
@@ -529,30 +545,42 @@ impl StateIndexes {
         }
     }
 
-    /// Indexes a claim by name, class, owner and lifecycle.
-    fn claim_add(
+    /// Indexes an active claim by name. Changes only `claim_names` and `claims`.
+    pub(super) fn claim_name_add(
         &mut self,
         tables: &Tables,
         id: AllocationId,
         allocation: &Allocation,
     ) -> Result<(), InconsistencyReason> {
-        let Some(claim) = allocation.claim() else {
+        let Some(claim) = allocation
+            .claim()
+            .filter(|_| allocation.phase != Phase::Released)
+        else {
             return Ok(());
         };
+        if !self
+            .claim_names
+            .insert(claim_key(claim), id, tables.claim_keys())
+        {
+            return Err("two claims of a tenant have one name");
+        }
+        self.claims = self.claims.saturating_add(1);
+        Ok(())
+    }
+
+    /// Indexes a claim by owner and lifecycle. Changes only `owners` and `lifecycle`.
+    pub(super) fn claim_holder_add(
+        &mut self,
+        tables: &Tables,
+        id: AllocationId,
+        allocation: &Allocation,
+    ) -> Result<(), InconsistencyReason> {
+        if allocation.claim().is_none() {
+            return Ok(());
+        }
         if (allocation.phase == Phase::Released) != allocation.grace_period().is_some() {
             return Err("the phase contradicts the grace period");
         }
-        if allocation.phase != Phase::Released {
-            if !self
-                .claim_names
-                .insert(claim_key(claim), id, tables.claim_keys())
-            {
-                return Err("two claims of a tenant have one name");
-            }
-            self.claims = self.claims.saturating_add(1);
-        }
-        self.classes
-            .add_or_remove_claim(id, allocation, AddOrRemove::Add);
         self.owners.allocation_add(tables, id, allocation)?;
         self.lifecycle.add(tables, id, allocation)
     }

@@ -87,6 +87,11 @@ impl<T: Clone, const N: usize> Slab<T, N> {
             .map(|(index, record)| (u32::try_from(index).unwrap_or(u32::MAX), record))
     }
 
+    /// The number of slots, which is an upper bound on the number of records.
+    pub(crate) fn slot_count(&self) -> u64 {
+        self.paged.end_index()
+    }
+
     /// A copy-on-write copy of the pages, for a snapshot.
     pub(crate) fn snapshot_pages(&self) -> CowPages<T, N> {
         self.paged.clone()

@@ -89,6 +89,8 @@ pub use history::past_search::SearchedHistory;
 pub use ipam_types::history::Compacted;
 pub use ipam_types::view::ClaimBlock;
 pub use reads::list_by_claim::ListKey;
+pub use reads::outline::{ClaimOutline, PoolOutline};
+pub use reads::pool_loads::PoolLoad;
 pub use reads::search;
 pub use restore::{RestoreOptions, Restored};
 pub use verify::VerifyFailure;

@@ -301,9 +301,19 @@ impl Selection {
         };
         self.names(object)
             && self.fields.iter().all(holds)
-            && self
-                .labels
-                .matches(|key| object["metadata"]["labels"][key].as_str())
+            && self.matches_labels(|key| object["metadata"]["labels"][key].as_str())
+    }
+
+    /// Whether the label selector accepts an object with these labels.
+    pub fn matches_labels<'l>(&self, label: impl Fn(&str) -> Option<&'l str>) -> bool {
+        self.labels.matches(label)
+    }
+
+    /// Whether the field selector could accept an object whose field at the JSON `pointer` is either `value` or unset.
+    pub fn may_match_field(&self, pointer: &str, value: &str) -> bool {
+        let mut required =
+            (self.fields.iter()).filter(|field| field.is_equal && field.pointer == pointer);
+        required.all(|field| field.value.is_empty() || field.value == value)
     }
 
     /// Whether it has a field selector other than for one name or namespace.

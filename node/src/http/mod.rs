@@ -25,6 +25,8 @@ mod page_size;
 pub(crate) mod read;
 pub(crate) mod request_id;
 mod router;
+mod scrapes;
+mod search_lanes;
 mod server;
 pub(crate) mod watch;
 pub(crate) mod write;

@@ -124,6 +124,9 @@ pub(super) async fn read_page<T: ViewBytes, K>(
     while is_full && page.items.len() < limit && bytes < bytes_max && page.next.is_some() {
         let step = (limit - page.items.len()).min(page_request.items_per_lock);
         let applied = server.replica().applied();
+        // Claims share this thread.
+        tokio::task::yield_now().await;
+        call.authorization.revalidate(applied)?;
         // The parent was deleted meanwhile, so the list ends.
         let Ok(more) = applied.read(|state| read_fn(state, page.next.as_ref(), step)) else {
             page.next = None;

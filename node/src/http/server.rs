@@ -1,12 +1,11 @@
 //! The state that all HTTP handlers share, and the server's startup and shutdown.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use metrics_exporter_prometheus::PrometheusHandle;
-use parking_lot::Mutex;
 use raft_store::env::Env;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
@@ -14,9 +13,11 @@ use tokio::time::timeout;
 use super::Limits;
 use super::access::{AccessControl, AccessOptions};
 use super::answer::RevisionHeaders;
-use super::budget::{self, BudgetAccount, ResponseMemoryBudget};
+use super::budget::{self, ResponseMemoryBudget};
 use super::fairness::FairShareLimiter;
 use super::request_id::RequestId;
+use super::scrapes::Scrapes;
+use super::search_lanes::SearchLanes;
 use super::watch::feed::EventFeed;
 use crate::logging::DroppedLines;
 use crate::metrics::allocations::AllocationMetrics;
@@ -41,9 +42,8 @@ struct SharedServerState {
     budget: ResponseMemoryBudget,
     /// KiB of the states that backups keep.
     backups: Arc<Semaphore>,
-    searches: Arc<Semaphore>,
-    /// The newest text of `/metrics`, while a client is still reading it.
-    last_scrape: Mutex<Weak<Bytes>>,
+    searches: SearchLanes,
+    scrapes: Scrapes,
     feed: Arc<EventFeed>,
     prometheus: &'static PrometheusHandle,
     allocations: AllocationMetrics,
@@ -51,15 +51,6 @@ struct SharedServerState {
     /// Request ids are this and a number, unique over the cluster's processes.
     request_id_prefix: String,
     request_id_next: AtomicU64,
-}
-
-/// One rendering of `/metrics`, which several responses may share.
-struct RenderedMetrics(Arc<Bytes>);
-
-impl AsRef<[u8]> for RenderedMetrics {
-    fn as_ref(&self) -> &[u8] {
-        &self.0
-    }
 }
 
 impl Server {
@@ -97,8 +88,8 @@ impl Server {
             bodies,
             budget,
             backups,
-            last_scrape: Mutex::default(),
-            searches: Arc::new(Semaphore::new(1)),
+            scrapes: Scrapes::default(),
+            searches: SearchLanes::new(),
             feed,
             prometheus,
             allocations: AllocationMetrics::new(),
@@ -175,11 +166,13 @@ impl Server {
         acquired.ok()?.ok()
     }
 
-    /// Waits for a search permit; `None` on timeout.
-    pub(super) async fn acquire_search_permit(&self) -> Option<OwnedSemaphorePermit> {
-        let turn = Arc::clone(&self.0.searches).acquire_owned();
-        let turn = timeout(self.0.limits.request_deadline, turn).await;
-        turn.ok()?.ok()
+    /// Waits for the turn of a search that examines `record_count` records; `None` on timeout.
+    pub(super) async fn acquire_search_permit(
+        &self,
+        record_count: u64,
+    ) -> Option<OwnedSemaphorePermit> {
+        let wait_max = self.0.limits.request_deadline;
+        self.0.searches.turn(record_count, wait_max).await
     }
 
     /// Reserves memory for a backup's copy of the state; `None` on timeout. One backup always fits.
@@ -204,27 +197,20 @@ impl Server {
         RequestId::from_prefix_and_number(&self.0.request_id_prefix, number)
     }
 
-    /// The text of `/metrics`. A scrape never waits: if the budget is full, it shares the text that another client is reading.
-    pub(super) fn render_metrics(&self) -> Bytes {
-        let mut charge = self.0.budget.empty_charge(BudgetAccount::Public);
-        let last = self.0.last_scrape.lock().upgrade();
-        let shared = last.filter(|last| !charge.try_add(last.len()));
-        let text = shared.unwrap_or_else(|| {
-            let applied = self.0.replica.applied();
-            let watches = self.0.feed.watcher_count_and_lag(applied.at().revision);
-            let (held_bytes, waiting) = self.0.budget.held_bytes_and_waiters();
-            metrics::memory::set_response_budget_gauges(
-                self.0.budget.capacity(),
-                held_bytes,
-                waiting,
-            );
-            let dropped = self.0.dropped_lines.as_ref();
-            let text = metrics::render_all_metrics(self.0.prometheus, applied, watches, dropped);
-            let text = Arc::new(charge.attach_to_bytes(text.into()));
-            *self.0.last_scrape.lock() = Arc::downgrade(&text);
-            text
-        });
-        Bytes::from_owner(RenderedMetrics(text))
+    /// The text of `/metrics`; `None` if rendering it has panicked.
+    pub(super) async fn metrics_text(&self) -> Option<Bytes> {
+        let server = self.clone();
+        let render = move || server.render_metrics();
+        self.0.scrapes.text(&self.0.budget, render).await
+    }
+
+    fn render_metrics(&self) -> String {
+        let (applied, budget) = (self.0.replica.applied(), &self.0.budget);
+        let watches = self.0.feed.watcher_count_and_lag(applied.at().revision);
+        let (held_bytes, waiting) = budget.held_bytes_and_waiters();
+        metrics::memory::set_response_budget_gauges(budget.capacity(), held_bytes, waiting);
+        let dropped = self.0.dropped_lines.as_ref();
+        metrics::render_all_metrics(self.0.prometheus, applied, watches, dropped)
     }
 
     /// Maintains the metrics and checks for pools that fill up, for as long as it is polled.
@@ -236,10 +222,12 @@ impl Server {
             loop {
                 ticks.tick().await;
                 let status = self.0.replica.status();
-                watch.check(
-                    self.0.replica.applied(),
-                    status.leader == Some(status.node_id),
-                );
+                watch
+                    .check(
+                        self.0.replica.applied(),
+                        status.leader == Some(status.node_id),
+                    )
+                    .await;
             }
         };
         tokio::join!(

@@ -10,8 +10,9 @@ use allocator::lifecycle::ReclaimPolicy;
 use allocator::memory::ViewBytes;
 use allocator::name::Name;
 use allocator::slice::SliceRecord;
-use allocator::state::{ClaimBlock, ListKey};
+use allocator::state::{ClaimBlock, ClaimOutline, ListKey, PoolOutline};
 use allocator::view::{AllocationView, ClaimView, Page, Phase, PoolView, Purpose};
+use api::fields::SPEC_ANNOTATION;
 use api::kube::metadata;
 use api::kube::options::{ReleasedBlocks, Selection};
 use api::kube::{
@@ -105,9 +106,13 @@ impl ResourceKind {
                     1
                 };
                 let with_aliases = self.lists_aliases(selection);
-                // An alias also changes with its other pools.
-                let is_wanted = |revision, has_aliases| {
-                    changed_at.is_none_or(|it| it == revision) || (with_aliases && has_aliases)
+                let is_wanted = |pool: PoolOutline<'_>| {
+                    let is_selected = match changed_at {
+                        Some(revision) => pool.last_change() == revision,
+                        None => self.may_select_pool(selection, pool),
+                    };
+                    // An alias also changes with its other pools.
+                    is_selected || (with_aliases && pool.has_aliases())
                 };
                 let Page { items, next } =
                     state.pools_by_last_change(tenant, &is_wanted, after_name, limit.min(step))?;
@@ -178,13 +183,15 @@ impl ResourceKind {
         limit: usize,
     ) -> Result<Page<KubeObjectRecord, ListKey>, Rejection> {
         let (namespace, name) = (selection.namespace.as_deref(), selection.name.as_deref());
-        let is_wanted = |claim: &Name| {
-            namespace.is_none_or(|namespace| {
-                let claim = metadata::name_in(namespace, claim.as_str());
+        let is_wanted = |claim: ClaimOutline<'_>| {
+            let has_name = namespace.is_none_or(|namespace| {
+                let claim = metadata::name_in(namespace, claim.name().as_str());
                 claim.is_some_and(|claim| {
                     name.is_none_or(|name| name.starts_with(&ip_allocation::name(namespace, claim)))
                 })
-            })
+            });
+            // A watch also needs the changed objects that have left the selection.
+            has_name && (changed_at.is_some() || self.may_select_claim(selection, claim))
         };
         // The claims of a namespace are adjacent, since their names begin with it.
         let prefix = namespace.map_or_else(String::new, |it| metadata::claim_name(it, ""));
@@ -203,6 +210,26 @@ impl ResourceKind {
                 .next
                 .filter(|key| key.name.as_str().starts_with(&prefix)),
         })
+    }
+
+    /// Whether the selectors may accept the object of a pool. This spares the list the views and JSON of most others.
+    fn may_select_pool(self, selection: &Selection, pool: PoolOutline<'_>) -> bool {
+        let may_be_slice = || {
+            (pool.fixed_prefix_length())
+                .is_some_and(|length| slice_ipam::SUBNET_SIZES.contains(&length))
+        };
+        (self == Self::Pools || may_be_slice())
+            && selection.matches_labels(|key| pool.labels().get(key).map(|value| &**value))
+    }
+
+    /// The same for the object of a claim or of its block.
+    fn may_select_claim(self, selection: &Selection, claim: ClaimOutline<'_>) -> bool {
+        let may_have_pool = |pointer| selection.may_match_field(pointer, claim.pool().as_str());
+        // A claim's `spec` repeats what its client wrote, which may be an alias of the pool.
+        let has_own_spec = || self == Self::Claims && claim.annotation(SPEC_ANNOTATION).is_some();
+        selection.matches_labels(|key| claim.label(key))
+            && may_have_pool("/status/poolRef/name")
+            && (may_have_pool("/spec/poolRef/name") || has_own_spec())
     }
 
     /// Whether the list has aliases: the names of pools that were renamed, split or merged.

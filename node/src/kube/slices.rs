@@ -11,7 +11,7 @@ use allocator::filter::AllocationFilter;
 use allocator::name::{Name, Owner};
 use allocator::owners::RELEASE_BLOCKS_MAX;
 use allocator::slice::SliceRecord;
-use allocator::state::{ClaimBlock, ListKey};
+use allocator::state::{ClaimBlock, ClaimOutline, ListKey};
 use allocator::view::{AllocationView, ClaimView, Page, Phase, PoolView, Purpose};
 use api::kube::{slice_config, slice_ipam, worker_slice_config};
 
@@ -38,13 +38,7 @@ pub(super) struct WorkerCandidate<'a> {
 impl<'a> WorkerCandidate<'a> {
     /// `None` if the claim could not be a cluster's in any pool.
     pub(super) fn of(claim: &'a ClaimView) -> Option<Self> {
-        let cluster = claim.spec.owner.as_ref()?.as_str();
-        claim
-            .spec
-            .name
-            .as_str()
-            .strip_suffix(cluster)?
-            .strip_suffix('.')?;
+        let cluster = cluster_in_name(&claim.spec.name, claim.spec.owner.as_ref())?;
         let name = worker_slice_config::name(claim.pool.as_str(), cluster);
         Some(Self {
             name,
@@ -57,6 +51,13 @@ impl<'a> WorkerCandidate<'a> {
     pub(super) fn find(&self, state: &State) -> Option<ClusterSubnet> {
         worker_named(state, &self.claim.spec.tenant, &self.name)
     }
+}
+
+/// The cluster whose claim this may be: its owner, if the claim's name ends with `.OWNER`.
+fn cluster_in_name<'a>(claim: &Name, owner: Option<&'a Owner>) -> Option<&'a str> {
+    let cluster = owner?.as_str();
+    let slice = claim.as_str().strip_suffix(cluster)?;
+    slice.ends_with('.').then_some(cluster)
 }
 
 /// The first allocations of a pool that pass a filter, by address.
@@ -126,7 +127,8 @@ pub(super) fn possible_cluster_claims(
     after: Option<&ListKey>,
     limit: usize,
 ) -> Result<Page<ClaimBlock, ListKey>, Rejection> {
-    let is_wanted = |claim: &Name| claim.as_str().contains('.');
+    let is_wanted =
+        |claim: ClaimOutline<'_>| cluster_in_name(claim.name(), claim.owner()).is_some();
     // Each cluster comes with a view of its pool.
     let limit = limit.min(POOLS_PER_LOCK);
     let mut page = state.allocations_by_claim(tenant, &is_wanted, None, after, limit)?;

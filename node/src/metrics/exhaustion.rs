@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use allocator::name::Name;
-use allocator::view::PoolView;
+use allocator::state::PoolLoad;
 use api::scalar::Ratio;
 use raft_store::AppliedState;
 
@@ -20,7 +20,7 @@ use crate::logging::events;
 /// The interval between checks.
 pub(crate) const EXHAUSTION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Pages of pools read in one check.
-const POOL_PAGES_PER_CHECK: usize = 64;
+const POOL_PAGES_PER_CHECK: usize = 16;
 
 /// The state kept between checks.
 #[derive(Debug, Default)]
@@ -35,12 +35,11 @@ pub(crate) struct PoolExhaustionMonitor {
 
 impl PoolExhaustionMonitor {
     /// Checks the next pools and, if `should_log`, logs those that passed a threshold.
-    pub(crate) fn check(&mut self, applied: &AppliedState, should_log: bool) {
+    pub(crate) async fn check(&mut self, applied: &AppliedState, should_log: bool) {
         for _ in 0..POOL_PAGES_PER_CHECK {
             for pool in &next_pool_page(applied, &mut self.cursor) {
-                let (tenant, name) = (&pool.spec.tenant, &pool.spec.name);
-                let fullness_e4 = pool.fullness_e4().unwrap_or(0);
-                if self.crossed_threshold(tenant, name, fullness_e4) && should_log {
+                let fullness_e4 = pool.fullness_e4.unwrap_or(0);
+                if self.crossed_threshold(&pool.tenant, &pool.name, fullness_e4) && should_log {
                     warn_near_exhaustion(pool, fullness_e4);
                 }
             }
@@ -48,6 +47,8 @@ impl PoolExhaustionMonitor {
                 self.forget_unseen_pools();
                 return;
             }
+            // Requests share this thread.
+            tokio::task::yield_now().await;
         }
     }
 
@@ -80,15 +81,15 @@ fn exhaustion_thresholds_reached(fullness_e4: u32) -> u8 {
     }
 }
 
-fn warn_near_exhaustion(pool: &PoolView, fullness_e4: u32) {
+fn warn_near_exhaustion(pool: &PoolLoad, fullness_e4: u32) {
     let capacity = &pool.capacity;
     let (available, total) = match &pool.blocks {
         Some(blocks) => (blocks.available, blocks.total),
         None => (capacity.available, capacity.total),
     };
     events::log_pool_near_exhaustion(
-        pool.spec.tenant.as_str(),
-        pool.spec.name.as_str(),
+        pool.tenant.as_str(),
+        pool.name.as_str(),
         &available.to_string(),
         &total.to_string(),
         &Ratio(pool.utilization_e4).to_string(),

@@ -1,27 +1,26 @@
 //! Iterates over all pools for the metrics, one page at a time, so that the state lock is never held for long.
 
 use allocator::count::Count;
-use allocator::filter::{PoolFilter, TenantKey};
+use allocator::filter::TenantKey;
 use allocator::name::Name;
-use allocator::view::PoolView;
+use allocator::state::PoolLoad;
 use raft_store::AppliedState;
 
-/// Pools that are read under the lock at once: some hundred microseconds.
-const POOLS_PER_LOCK: usize = 32;
+/// The number of pools that are read under the lock at once, which takes about a hundred microseconds.
+const POOLS_PER_LOCK: usize = 128;
 
 /// The position of a scan; `None` at the start of a round.
 pub(super) type PoolScanCursor = Option<TenantKey<Name>>;
 
 /// The next pools, advancing the cursor. The page may be empty although the round continues.
-pub(super) fn next_pool_page(applied: &AppliedState, cursor: &mut PoolScanCursor) -> Vec<PoolView> {
-    let all = PoolFilter::default();
-    let page = applied.read(|state| state.pools_everywhere(&all, cursor.as_ref(), POOLS_PER_LOCK));
+pub(super) fn next_pool_page(applied: &AppliedState, cursor: &mut PoolScanCursor) -> Vec<PoolLoad> {
+    let page = applied.read(|state| state.pool_loads(cursor.as_ref(), POOLS_PER_LOCK));
     *cursor = page.next;
     page.items
 }
 
 /// Visits every pool once, by tenant and name. Pools that are created or deleted meanwhile may be missed.
-pub(super) fn for_each_pool(applied: &AppliedState, mut visit: impl FnMut(&PoolView)) {
+pub(super) fn for_each_pool(applied: &AppliedState, mut visit: impl FnMut(&PoolLoad)) {
     let mut cursor = None;
     loop {
         for pool in &next_pool_page(applied, &mut cursor) {

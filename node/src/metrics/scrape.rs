@@ -1,8 +1,9 @@
 //! Renders the `/metrics` response: the recorded metrics, followed by pool gauges computed from the state.
 
 use allocator::count::Count;
+use allocator::name::Name;
 use allocator::prefix::Family;
-use allocator::view::PoolView;
+use allocator::state::PoolLoad;
 use metrics_exporter_prometheus::PrometheusHandle;
 use raft_store::AppliedState;
 
@@ -15,8 +16,8 @@ use crate::logging::DroppedLines;
 /// The gauges of one pool, or of all that have none of their own.
 #[derive(Debug)]
 struct PoolGauges {
-    tenant: String,
-    pool: String,
+    tenant: Name,
+    pool: Name,
     family: Family,
     total_blocks: Option<f64>,
     available_blocks: Option<f64>,
@@ -181,9 +182,9 @@ impl PoolGaugeCollector {
     }
 
     /// `named_max` pools have gauges of their own.
-    fn add(&mut self, pool: &PoolView, named_max: usize) {
+    fn add(&mut self, pool: &PoolLoad, named_max: usize) {
         // A pool that is named like the sum of the others is added to it, since duplicate series are invalid.
-        let is_other = [&pool.spec.tenant, &pool.spec.name]
+        let is_other = [&pool.tenant, &pool.name]
             .iter()
             .all(|name| name.as_str() == OTHER_POOLS_LABEL);
         if self.labeled_pools.len() < named_max && !is_other {
@@ -205,10 +206,10 @@ impl PoolGaugeCollector {
 }
 
 impl PoolGauges {
-    fn from_pool(pool: &PoolView) -> Self {
+    fn from_pool(pool: &PoolLoad) -> Self {
         Self {
-            tenant: pool.spec.tenant.to_string(),
-            pool: pool.spec.name.to_string(),
+            tenant: pool.tenant.clone(),
+            pool: pool.name.clone(),
             family: pool.family,
             total_blocks: pool.blocks.map(|blocks| count_to_gauge_value(blocks.total)),
             available_blocks: pool
@@ -220,8 +221,8 @@ impl PoolGauges {
             largest_free_prefix_length: pool.largest_free_prefix_length,
             fragmentation: f64::from(pool.fragmentation_e4) / 10_000.0,
             utilization: f64::from(pool.utilization_e4) / 10_000.0,
-            fullness: pool.fullness_e4().map(|it| f64::from(it) / 10_000.0),
-            draining: Some(pool.draining_since_ms.is_some()),
+            fullness: pool.fullness_e4.map(|it| f64::from(it) / 10_000.0),
+            draining: Some(pool.is_draining),
         }
     }
 }
@@ -239,9 +240,10 @@ struct OtherPoolsTotals {
 
 impl OtherPoolsTotals {
     fn new(family: Family) -> Self {
+        let other = Name::new(OTHER_POOLS_LABEL).expect("the label is a name");
         let sum = PoolGauges {
-            tenant: OTHER_POOLS_LABEL.to_owned(),
-            pool: OTHER_POOLS_LABEL.to_owned(),
+            tenant: other.clone(),
+            pool: other,
             family,
             total_blocks: Some(0.0),
             available_blocks: Some(0.0),
@@ -263,8 +265,8 @@ impl OtherPoolsTotals {
         }
     }
 
-    fn add(&mut self, view: &PoolView) {
-        let one = PoolGauges::from_pool(view);
+    fn add(&mut self, load: &PoolLoad) {
+        let one = PoolGauges::from_pool(load);
         let add =
             |sum: Option<f64>, value: Option<f64>| Some(sum.unwrap_or(0.0) + value.unwrap_or(0.0));
         self.pools += 1;
@@ -273,9 +275,8 @@ impl OtherPoolsTotals {
         self.sum.allocated_blocks += one.allocated_blocks;
         self.sum.released_blocks += one.released_blocks;
         // A sum would hide one full pool among many. As in the alerts, draining pools and single blocks are meant to be full.
-        let is_single_block = view.blocks.is_some_and(|it| it.total == Count::new(1));
-        if view.draining_since_ms.is_none() && !is_single_block && one.fullness > self.sum.fullness
-        {
+        let is_single_block = load.blocks.is_some_and(|it| it.total == Count::new(1));
+        if !load.is_draining && !is_single_block && one.fullness > self.sum.fullness {
             self.sum.fullness = one.fullness;
         }
         if let Some(length) = one.largest_free_prefix_length {
@@ -286,9 +287,9 @@ impl OtherPoolsTotals {
             self.sum.largest_free_prefix_length = Some(largest);
             self.largest_free = self
                 .largest_free
-                .max(2_f64.powi(i32::from(view.family.bits() - length)));
+                .max(2_f64.powi(i32::from(load.family.bits() - length)));
         }
-        let capacity = &view.capacity;
+        let capacity = &load.capacity;
         self.free += count_to_gauge_value(capacity.available);
         self.used +=
             count_to_gauge_value(capacity.allocated) + count_to_gauge_value(capacity.released);
@@ -318,13 +319,12 @@ mod tests {
     use allocator::command::{
         Command, Entry, Envelope, PoolCidr, PoolSource, PoolSpec, Position, Stamp, TenantSpec,
     };
-    use allocator::filter::PoolFilter;
-    use allocator::name::{Labels, Name};
+    use allocator::name::Labels;
 
     use super::*;
 
     /// Pools of a /24 each, with addresses as their blocks. The second is drained; of the last one nothing is free.
-    fn sample_pools(count: u8) -> Vec<PoolView> {
+    fn sample_pools(count: u8) -> Vec<PoolLoad> {
         let tenant = Name::new("t").unwrap();
         let mut commands = vec![Command::TenantCreate(Box::new(TenantSpec {
             name: tenant.clone(),
@@ -391,9 +391,7 @@ mod tests {
         ) {
             answer.result.unwrap();
         }
-        state
-            .pools_everywhere(&PoolFilter::default(), None, 100)
-            .items
+        state.pool_loads(None, 100).items
     }
 
     #[test]

@@ -16,6 +16,7 @@ use crate::state::history::past_search::{SearchedHistory, found_in_history, sear
 use crate::state::history::released::claim_to_restore;
 use crate::state::history::retention::{events_end, events_reach, history_reach};
 use crate::state::history::watch::{tenant_is_known, watch_page};
+use crate::state::reads::outline::PoolOutline;
 use crate::state::reads::search::{Found, SearchCursor, Seen};
 use crate::types::{
     ChangeFilter, ChangeLogKey, ChangeView, ClaimView, Compacted, EventFilter, EventId, EventView,
@@ -102,15 +103,14 @@ impl State {
         pool_last_changed_at(&self.store, tenant, pool, revision)
     }
 
-    /// Lists a tenant's pools that `is_wanted` accepts, by name. `is_wanted` gets the revision of a pool's last change,
-    /// and whether the pool has aliases.
+    /// Lists a tenant's pools that `is_wanted` accepts, by name.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`].
     pub fn pools_by_last_change(
         &self,
         tenant: &Name,
-        is_wanted: &dyn Fn(u64, bool) -> bool,
+        is_wanted: &dyn Fn(PoolOutline<'_>) -> bool,
         after: Option<&Name>,
         limit: usize,
     ) -> Result<Page<PoolView, Name>, Rejection> {

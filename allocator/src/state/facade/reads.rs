@@ -24,9 +24,12 @@ use crate::state::reads::list_everywhere::{
 };
 use crate::state::reads::lookup::address_lookup;
 use crate::state::reads::map::pool_map;
+use crate::state::reads::outline::ClaimOutline;
+use crate::state::reads::pool_loads::{PoolLoad, pool_loads};
 use crate::state::reads::search::{
     Found, SearchCursor, Searched, Seen, found_objects, searched_snapshot,
 };
+use crate::state::reads::search_scope::{narrow_search, search_size};
 use crate::state::reads::tree::pool_tree;
 use crate::types::{
     Address, AllocationFilter, AllocationKey, AllocationView, ClaimBlock, ClaimFilter, ClaimView,
@@ -264,7 +267,7 @@ impl State {
         released_claim(&self.store, tenant, claim)
     }
 
-    /// Lists the blocks of the claim names that `is_wanted` accepts, by name. A name's active block comes first, and
+    /// Lists the blocks of the claims that `is_wanted` accepts, by name. A name's active block comes first, and
     /// then its released blocks, the latest first. With `replanned_at`, lists only the blocks that a change of the plan
     /// at that revision may have put into another pool, and that have had no event since.
     ///
@@ -273,7 +276,7 @@ impl State {
     pub fn allocations_by_claim(
         &self,
         tenant: &Name,
-        is_wanted: &dyn Fn(&Name) -> bool,
+        is_wanted: &dyn Fn(ClaimOutline<'_>) -> bool,
         replanned_at: Option<u64>,
         after: Option<&ListKey>,
         limit: usize,
@@ -289,6 +292,15 @@ impl State {
         limit: usize,
     ) -> Page<PoolView, TenantKey<Name>> {
         pools_everywhere(&self.store, filter, after, limit)
+    }
+
+    /// The figures of all tenants' pools after a key, by tenant and name.
+    pub fn pool_loads(
+        &self,
+        after: Option<&TenantKey<Name>>,
+        limit: usize,
+    ) -> Page<PoolLoad, TenantKey<Name>> {
+        pool_loads(&self.store, after, limit)
     }
 
     /// Claims of all tenants, by name of the tenant and of the claim.
@@ -351,6 +363,21 @@ impl State {
     /// [`Rejection::TenantNotFound`].
     pub fn searched(&self, tenant: Option<&Name>) -> Result<Searched, Rejection> {
         searched_snapshot(&self.store, tenant)
+    }
+
+    /// Finds up to `count` more of the records that belong to the tenant of `searched`. Returns `true` once all are
+    /// found; from then on, the search skips other tenants' records without reading them.
+    pub fn narrow_search(&self, searched: &mut Searched, count: usize) -> bool {
+        narrow_search(&self.store, &mut searched.scope, count)
+    }
+
+    /// About how many records a search examines, in a tenant or in all tenants.
+    ///
+    /// # Errors
+    /// The tenant does not exist.
+    pub fn search_size(&self, tenant: Option<&Name>) -> Result<u64, Rejection> {
+        let tenant = tenant.map(|name| tenant_find_or_reject(&self.store, name));
+        Ok(search_size(&self.store, tenant.transpose()?))
     }
 
     /// The object that is currently at a search cursor; `None` unless it exists, belongs to that tenant and matches.

@@ -8,6 +8,7 @@ use crate::state::find::{
 };
 use crate::state::reads::list::pools_after;
 use crate::state::reads::list_by_claim::released_blocks_after;
+use crate::state::reads::outline::PoolOutline;
 use crate::state::reads::page::ListPageBuilder;
 use crate::state::store::Store;
 use crate::state::views::claims::{claim_view, ended_allocation_claim_view};
@@ -83,7 +84,7 @@ pub(crate) fn pool_last_changed_at(
 pub(crate) fn pools_by_last_change(
     store: &Store,
     tenant: &Name,
-    is_wanted: &dyn Fn(u64, bool) -> bool,
+    is_wanted: &dyn Fn(PoolOutline<'_>) -> bool,
     after: Option<&Name>,
     limit: usize,
 ) -> Result<Page<PoolView, Name>, Rejection> {
@@ -92,9 +93,9 @@ pub(crate) fn pools_by_last_change(
         if builder.is_full() {
             return Ok(builder.into_page(true));
         }
-        let spec = &store.pool(id).spec;
-        let is_wanted = is_wanted(last_pool_change(store, id), !spec.aliases.is_empty());
-        builder.add_examined_row(spec.name.clone(), is_wanted.then(|| pool_view(store, id)));
+        let pool = store.pool(id);
+        let item = is_wanted(PoolOutline { store, id, pool }).then(|| pool_view(store, id));
+        builder.add_examined_row(pool.spec.name.clone(), item);
     }
     Ok(builder.into_page(false))
 }

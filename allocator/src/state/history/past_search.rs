@@ -1,6 +1,7 @@
 //! The part of a search that examines the history: released claims, and the values that changes have replaced.
 
 use alloc::boxed::Box;
+use core::iter;
 use core::ops::Range;
 
 use crate::cow_pages::CowPages;
@@ -34,21 +35,28 @@ pub struct SearchedHistory {
 }
 
 impl SearchedHistory {
+    /// The number of records in the history, of all tenants.
+    pub fn record_count(&self) -> u64 {
+        let count = |numbers: &Range<u64>| numbers.end.saturating_sub(numbers.start);
+        count(&self.ended.1).saturating_add(count(&self.replaced.1))
+    }
+
     /// Yields one item for each record, with the later states of an object first. An item is `None` if its record is
     /// not part of the search.
     pub fn records<'s>(
         &'s self,
         current: &'s Searched,
     ) -> impl Iterator<Item = Option<(SearchCursor, Seen<'s>)>> {
-        let kept = current.allocations.iter().map(|(id, allocation)| {
+        let slot_from = |slot| {
+            let next = current.scope.next_allocation_slot(slot);
+            next.filter(|next| u64::from(*next) < current.allocations.end_index())
+        };
+        let slots = iter::successors(slot_from(0), move |slot| slot_from(slot.checked_add(1)?));
+        let kept = slots.map(|slot| {
+            let allocation = current.allocations.get(slot.into())?;
             let claim = allocation.grace_period().and(allocation.claim())?;
             let seen = Seen::of_claim(&claim.name, claim.extras.as_deref(), allocation.block);
-            Some((
-                STAGE_KEPT,
-                low_32_bits(id),
-                current.tenant_serial(claim.tenant)?,
-                seen,
-            ))
+            Some((STAGE_KEPT, slot, current.tenant_serial(claim.tenant)?, seen))
         });
         let ended = |number| {
             let ended = self
@@ -78,7 +86,7 @@ impl SearchedHistory {
         };
         let [mut ends, mut edits] =
             [&self.ended.1, &self.replaced.1].map(|numbers| numbers.clone().rev().peekable());
-        let newest_first = core::iter::from_fn(move || {
+        let newest_first = iter::from_fn(move || {
             let end = ends.peek().and_then(|number| self.ended.0.get(*number));
             let edit = edits.peek().and_then(|number| self.replaced.0.get(*number));
             if end.map(|record| record.gone) >= edit.map(|record| record.revision) {

@@ -8,6 +8,7 @@ use crate::state::store::keys::grace_block_name_key;
 use crate::state::views::claims::claim_view_by_id;
 use crate::types::{ClaimBlock, ClaimView, Name, Page, Rejection, ViewBytes};
 
+use super::outline::ClaimOutline;
 use super::page::ListPageBuilder;
 
 /// A position in a list of blocks that is ordered by claim name.
@@ -42,12 +43,12 @@ pub(crate) fn released_claim(store: &Store, tenant: &Name, claim: &Name) -> Opti
     Some(claim_view_by_id(store, id))
 }
 
-/// Lists the active and released blocks of the wanted claim names, by name.
+/// Lists the active and released blocks of the wanted claims, by name.
 /// Implements [`State::allocations_by_claim`](crate::State::allocations_by_claim).
 pub(crate) fn allocations_by_claim(
     store: &Store,
     tenant: &Name,
-    is_wanted: &dyn Fn(&Name) -> bool,
+    is_wanted: &dyn Fn(ClaimOutline<'_>) -> bool,
     replanned_at: Option<u64>,
     after: Option<&ListKey>,
     limit: usize,
@@ -93,7 +94,15 @@ pub(crate) fn allocations_by_claim(
                 .filter(|(next, ..)| *next == name)
                 .map(|_| rank),
         };
-        let block = (is_affected && !is_repeated && is_wanted(name)).then(|| ClaimBlock {
+        let claim = allocation
+            .claim()
+            .expect("the name indexes refer to claims");
+        let outline = ClaimOutline {
+            store,
+            allocation,
+            claim,
+        };
+        let block = (is_affected && !is_repeated && is_wanted(outline)).then(|| ClaimBlock {
             view: claim_view_by_id(store, id),
             is_superseded,
         });

@@ -59,7 +59,7 @@ pub(crate) fn allocations_everywhere(
 }
 
 /// Builds a page from per-tenant lists. `part` adds one tenant's items after a key, until the page is full.
-fn list_across_tenants<T, K>(
+pub(super) fn list_across_tenants<T, K>(
     store: &Store,
     after: Option<&TenantKey<K>>,
     limit: usize,

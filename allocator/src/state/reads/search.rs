@@ -1,7 +1,7 @@
 //! Text and address search over tenants, pools and claims.
 //!
 //! There is no search index. Records are scanned in id order in a copy-on-write snapshot, so a search does not block
-//! writes.
+//! writes. A search in a small tenant reads only that tenant's records (see `search_scope`).
 
 use alloc::boxed::Box;
 use core::hash::Hash;
@@ -15,6 +15,8 @@ use crate::state::views::claims::claim_view;
 use crate::state::views::pools::pool_view;
 use crate::state::views::tenant_view;
 use crate::types::{Labels, Name, Owner, Prefix, Rejection, ViewBytes};
+
+use super::search_scope::SearchScope;
 
 pub use ipam_types::search::{Found, SearchCursor};
 
@@ -121,6 +123,7 @@ const _: () = assert!(SearchCursor::FIRST_PAST.table == SEARCH_STAGE_CLAIMS + 1)
 #[derive(Debug, Clone)]
 pub struct Searched {
     pub(crate) tenant: Option<TenantId>,
+    pub(crate) scope: SearchScope,
     tenants: CowPages<Tenant, { size::TENANTS_PER_PAGE }>,
     pools: CowPages<Pool, { size::POOLS_PER_PAGE }>,
     pub(crate) allocations: CowPages<Allocation, { size::ALLOCATIONS_PER_PAGE }>,
@@ -132,10 +135,12 @@ pub(crate) fn searched_snapshot(
     store: &Store,
     tenant: Option<&Name>,
 ) -> Result<Searched, Rejection> {
+    let tenant = tenant
+        .map(|tenant| tenant_find_or_reject(store, tenant))
+        .transpose()?;
     Ok(Searched {
-        tenant: tenant
-            .map(|tenant| tenant_find_or_reject(store, tenant))
-            .transpose()?,
+        tenant,
+        scope: SearchScope::new(store, tenant),
         tenants: store.tables().tenants.snapshot_pages(),
         pools: store.tables().pools.snapshot_pages(),
         allocations: store.tables().allocations.snapshot_pages(),
@@ -196,20 +201,27 @@ impl Searched {
         };
         let mut at = from;
         for _ in 0..examined {
-            let end = match at.table {
-                SEARCH_STAGE_TENANTS => self.tenants.end_index(),
-                SEARCH_STAGE_POOLS => self.pools.end_index(),
-                SEARCH_STAGE_CLAIMS => self.allocations.end_index(),
+            let (next, end) = match at.table {
+                SEARCH_STAGE_TENANTS => (
+                    self.tenant.is_none().then_some(at.index),
+                    self.tenants.end_index(),
+                ),
+                SEARCH_STAGE_POOLS => (self.scope.next_pool_slot(at.index), self.pools.end_index()),
+                SEARCH_STAGE_CLAIMS => (
+                    self.scope.next_allocation_slot(at.index),
+                    self.allocations.end_index(),
+                ),
                 _ => return None,
             };
-            let index = u64::from(at.index);
-            if index >= end {
+            let Some(next) = next.filter(|next| u64::from(*next) < end) else {
                 at = SearchCursor {
                     table: at.table.saturating_add(1),
                     index: 0,
                 };
                 continue;
-            }
+            };
+            at.index = next;
+            let index = u64::from(next);
             let seen = match at.table {
                 SEARCH_STAGE_TENANTS => {
                     searchable_tenant_fields(self.tenants.get(index), self.tenant)

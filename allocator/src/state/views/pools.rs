@@ -26,11 +26,7 @@ pub(crate) fn pool_view(store: &Store, id: PoolId) -> PoolView {
     PoolView {
         network_config: effective_network_config(store, pool),
         capacity,
-        blocks: pool.default_prefix_length.map(|prefix_length| Blocks {
-            prefix_length,
-            total: total_block_count(&pool.blocks, prefix_length),
-            available: claimable_block_count(store, id, prefix_length),
-        }),
+        blocks: default_block_counts(store, id),
         utilization_e4: utilization_e4(&capacity),
         fragmentation_e4: fragmentation_e4(pool.family.bits(), capacity.available, largest),
         largest_free_prefix_length: largest,
@@ -48,6 +44,16 @@ pub(crate) fn pool_view(store: &Store, id: PoolId) -> PoolView {
         vlan: vlan_view(store, pool),
         ..pool_view_without_usage(store, pool)
     }
+}
+
+/// A pool's capacity in blocks of its default length; `None` if it has no default length.
+pub(crate) fn default_block_counts(store: &Store, id: PoolId) -> Option<Blocks> {
+    let pool = store.pool(id);
+    pool.default_prefix_length.map(|prefix_length| Blocks {
+        prefix_length,
+        total: total_block_count(&pool.blocks, prefix_length),
+        available: claimable_block_count(store, id, prefix_length),
+    })
 }
 
 fn vlan_view(store: &Store, pool: &Pool) -> VlanView {
@@ -244,7 +250,7 @@ pub(crate) fn utilization_e4(capacity: &Capacity) -> u32 {
 }
 
 /// The share of the free addresses that lie outside the largest free block, in ten-thousandths, rounded down.
-fn fragmentation_e4(bits: u8, free: Count, largest: Option<u8>) -> u32 {
+pub(crate) fn fragmentation_e4(bits: u8, free: Count, largest: Option<u8>) -> u32 {
     let largest = largest.and_then(|length| Count::power_of_two(bits.saturating_sub(length)));
     largest.map_or(0, |largest| {
         subtract_counts(free, largest).ratio_in_basis_points(free)

@@ -1,5 +1,6 @@
 //! HTTP handlers for `/livez`, `/readyz` and `/metrics`.
 
+use api::Problem;
 use api::requests::query::none;
 use api::views::Health;
 use hyper::StatusCode;
@@ -33,12 +34,13 @@ pub(super) fn readyz_show(server: &Server, call: &ApiRequest) -> HandlerResult {
     Ok(health_response(server, &shown))
 }
 
-pub(super) fn metrics_show(server: &Server, call: &ApiRequest) -> HandlerResult {
+pub(super) async fn metrics_show(server: &Server, call: ApiRequest) -> HandlerResult {
     none(call.query())?;
+    let text = server.metrics_text().await;
     Ok(answer::raw_response(
         StatusCode::OK,
         PROMETHEUS_CONTENT_TYPE,
-        server.render_metrics(),
+        text.ok_or_else(Problem::internal_error)?,
     ))
 }
 

@@ -132,6 +132,7 @@ handlers! {
     "member_rebuild" Mutation cluster::member_rebuild;
     "cluster_upgrade" Mutation cluster::cluster_upgrade;
     "clock_advance" Mutation cluster::clock_advance;
+    "metrics_show" Probe health::metrics_show;
 }
 
 /// The same for a synchronous function.
@@ -142,9 +143,6 @@ fn sync_handler_for_operation(operation: &str) -> Option<(OperationKind, Operati
         }),
         "readyz_show" => (OperationKind::Probe, |server, call| {
             ready(health::readyz_show(server, &call)).boxed()
-        }),
-        "metrics_show" => (OperationKind::Probe, |server, call| {
-            ready(health::metrics_show(server, &call)).boxed()
         }),
         "openapi_show" => (OperationKind::Read, |_, call| {
             ready(documents::openapi_show(&call)).boxed()

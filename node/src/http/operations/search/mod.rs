@@ -1,12 +1,12 @@
-//! HTTP handlers for the text search. It scans a copy-on-write snapshot of the state on a separate thread, one search at a time and
-//! with pauses, so that claims are not blocked.
+//! HTTP handlers for the text search. A search scans a copy-on-write snapshot of the state on a separate thread, and
+//! pauses while the node applies writes, so that it does not delay claims.
 
 mod matcher;
+mod pace;
 
 use std::collections::{BinaryHeap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::thread;
-use std::time::Duration;
 
 use allocator::State;
 use allocator::name::Name;
@@ -15,6 +15,7 @@ use allocator::state::SearchedHistory;
 use api::problem::{Problem, Viewer};
 use api::requests::query::{Search, SearchKey};
 use api::views::SearchHit;
+use raft_store::AppliedState;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
@@ -26,11 +27,7 @@ use crate::http::page_size::{page_limit_to_usize, page_memory_bytes};
 use crate::http::read::read_state;
 use crate::http::server::Server;
 use matcher::SearchMatcher;
-
-/// Records scanned at once, and the pause after them. A claim on the same core waits for one slice, 0.1 to 0.4 ms; the
-/// pauses for a million records add up to half a second.
-const SEARCH_RECORDS_PER_SLICE: u32 = 1_000;
-const SEARCH_SLICE_PAUSE: Duration = Duration::from_micros(400);
+use pace::{RECORDS_PER_SLICE, SearchPace};
 
 pub(super) async fn object_search(server: &Server, call: ApiRequest) -> HandlerResult {
     let tenant = call.parse_path_name("tenant")?;
@@ -53,10 +50,13 @@ async fn handle_search(
     let has_history = Search::includes_history(call.query())?;
     let limit = page_limit_to_usize(asked.limit);
     let viewer = tenant.map_or(Viewer::Admin, Viewer::Tenant);
-    let exists = |state: &State| state.searched(tenant).map(drop);
-    let ((), stamp) = read_state(server, call, asked.reading, viewer, exists).await?;
+    let size = |state: &State| {
+        let past_count = has_history.then(|| state.searched_history().record_count());
+        Ok(state.search_size(tenant)? + past_count.unwrap_or(0))
+    };
+    let (record_count, stamp) = read_state(server, call, asked.reading, viewer, size).await?;
     let turn = server
-        .acquire_search_permit()
+        .acquire_search_permit(record_count)
         .await
         .ok_or_else(Problem::too_busy)?;
     // The snapshot is taken with the turn, so that waiting searches keep none.
@@ -66,19 +66,23 @@ async fn handle_search(
             has_history.then(|| state.searched_history()),
         )
     });
-    let searched =
+    let mut searched =
         searched.map_err(|gone| Problem::from_rejection(&gone, stamp.revision, viewer))?;
     let (sought, from) = (words.clone(), asked.after.unwrap_or_default());
-    let (done, found) = oneshot::channel();
+    let ((done, found), replica) = (oneshot::channel(), server.replica().clone());
     spawn_blocking(move || {
-        // One extra result shows where the next page begins.
-        let hits = scan_for_matches(
-            (&searched, history.as_ref()),
-            sought,
-            from,
-            limit + 1,
-            || !done.is_closed(),
-        );
+        let applied = replica.applied();
+        let mut pace = SearchPace::new(applied.at().revision);
+        let mut end_slice = || {
+            let pause = pace.pause_after_slice(applied.at().revision);
+            pause.into_iter().for_each(thread::sleep);
+            (!done.is_closed()).then_some(())
+        };
+        let hits = narrow_to_tenant(applied, &mut searched, &mut end_slice).and_then(|()| {
+            // One extra result shows where the next page begins.
+            let snapshots = (&searched, history.as_ref());
+            scan_for_matches(snapshots, sought, from, limit + 1, &mut end_slice)
+        });
         drop(turn);
         done.send(hits).ok();
     });
@@ -118,13 +122,26 @@ async fn handle_search(
     Ok(answer::list_response(&items, shown, token, stamp))
 }
 
-/// The first `count` results from a position on, in order; `None` if the caller has gone.
+/// Lets a search in a small tenant skip the records of the others. `end_slice` is called between two steps, and returns
+/// `None` if the client has gone; then so does this function.
+fn narrow_to_tenant(
+    applied: &AppliedState,
+    searched: &mut Searched,
+    end_slice: &mut impl FnMut() -> Option<()>,
+) -> Option<()> {
+    while !applied.read(|state| state.narrow_search(searched, RECORDS_PER_SLICE as usize)) {
+        end_slice()?;
+    }
+    Some(())
+}
+
+/// The first `count` results from a position on, in order; `None` if `end_slice` reports that the client has gone.
 fn scan_for_matches(
     (searched, history): (&Searched, Option<&SearchedHistory>),
     mut words: SearchMatcher,
     from: SearchKey,
     count: usize,
-    is_awaited: impl Fn() -> bool,
+    end_slice: &mut impl FnMut() -> Option<()>,
 ) -> Option<Vec<SearchKey>> {
     // An exact match may be anywhere. Other results are found in order, so the scan can stop at a full page.
     let in_order =
@@ -158,23 +175,22 @@ fn scan_for_matches(
             }
         }
     };
-    let pause = || is_awaited().then(|| thread::sleep(SEARCH_SLICE_PAUSE));
     while let Some(cursor) = next {
-        next = searched.look(cursor, SEARCH_RECORDS_PER_SLICE, &mut |place, seen| {
+        next = searched.look(cursor, RECORDS_PER_SLICE, &mut |place, seen| {
             examine(&mut hits, place, seen);
         });
         if in_order && hits.len() == count {
             break;
         }
-        pause()?;
+        end_slice()?;
     }
     for (examined, record) in (1_u32..).zip(history.into_iter().flat_map(|it| it.records(searched)))
     {
         if let Some((place, seen)) = record {
             examine(&mut hits, place, &seen);
         }
-        if examined % SEARCH_RECORDS_PER_SLICE == 0 {
-            pause()?;
+        if examined % RECORDS_PER_SLICE == 0 {
+            end_slice()?;
         }
     }
     Some(hits.into_sorted_vec())

@@ -14,8 +14,7 @@ use allocator::State;
 use allocator::snapshot::{HashedPages, LoadError, LoadJob, PageKey};
 use parking_lot::Mutex;
 
-use crate::codec::{self, DecodeError};
-use crate::snapshot::format::PageRecord;
+use crate::codec::{self, DecodeError, PageRecord};
 
 /// The size of the pages that a thread decodes at once.
 const BATCH_BYTES: usize = 256 << 10;

@@ -13,8 +13,8 @@ use super::layout::{
 };
 use super::{AppliedStore, FREE_BYTES_MIN, LoadedCheckpoint, RowChange};
 use crate::applied::StateSnapshot;
-use crate::codec;
-use crate::snapshot::format::{PageRecord, extrapolate_size};
+use crate::codec::{self, PageRecord};
+use crate::snapshot::format::extrapolate_size;
 use crate::types::LogId;
 
 /// A batch is written when it has this many bytes,

@@ -14,6 +14,7 @@
 mod commands;
 #[cfg(test)]
 pub(crate) mod golden;
+mod page;
 mod records;
 
 use std::cell::Cell;
@@ -25,6 +26,7 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 pub use self::commands::EncodedCommand;
+pub(crate) use self::page::PageRecord;
 pub use self::records::{
     EntryRecord, LogIdRecord, MemberRecord, MembershipRecord, PayloadRecord, STATE_VERSION,
     SnapshotMetaRecord, StoredMembershipRecord, VoteRecord,

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{SnapshotError, SnapshotFile};
 use crate::applied::{DigestMark, LoadedState};
-use crate::codec::{self, DecodeError, Record, STATE_VERSION, SnapshotMetaRecord};
+use crate::codec::{self, DecodeError, PageRecord, Record, SnapshotMetaRecord};
 use crate::env::File;
 use crate::state_loader::{PageError, decode_pages};
 use crate::types::SnapshotMeta;
@@ -63,22 +63,6 @@ pub(super) struct HeaderRecord {
 impl Record for HeaderRecord {
     const VERSION: u8 = 7;
     const SIZE_MAX: usize = 2 << 20;
-}
-
-/// One page with its key, as stored in snapshots and checkpoints.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct PageRecord {
-    pub(crate) key: PageKey,
-    pub(crate) page: Page,
-}
-
-impl Record for PageRecord {
-    const VERSION: u8 = STATE_VERSION;
-    const SIZE_MAX: usize = 16 << 20;
-
-    fn oldest_version(&self) -> u8 {
-        u8::try_from(self.page.since()).unwrap_or(u8::MAX)
-    }
 }
 
 /// Encodes a snapshot, page by page.

@@ -203,7 +203,7 @@ impl Store {
                 });
             }),
             Box::new(|| {
-                *history_built = build_history_indexes(tables, &mut self.interner, &mut ended)
+                *history_built = build_history_indexes(tables, &mut self.interner, &mut ended);
             }),
             Box::new(|| {
                 (edits, self.memory) = (

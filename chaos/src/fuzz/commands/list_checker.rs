@@ -210,8 +210,9 @@ impl Lists<'_> {
 
     fn check_history(self, probes: &[Probe]) -> Result<(), String> {
         // Without a filter and a tenant, the history is scanned.
-        let generations =
-            |items: Vec<HoldingView>| BTreeSet::from_iter(items.iter().map(|item| item.generation));
+        let generations = |items: Vec<HoldingView>| -> BTreeSet<u64> {
+            items.iter().map(|item| item.generation).collect()
+        };
         let mut scanned = Lists {
             tenant: None,
             ..self

@@ -1,9 +1,10 @@
 //! In-memory data derived from the records, so that commands need no scans: free-space tries, counters and indexes.
 //!
-//! None of it is persisted, hashed or replicated. It changes only together with a record, through the methods in this
-//! module.
+//! None of it is persisted, hashed or replicated. It changes only together with a record, through the methods of
+//! [`StateIndexes`].
 
 pub(crate) mod aliases;
+mod allocations;
 pub(crate) mod children;
 pub(crate) mod classes;
 pub(crate) mod credentials;
@@ -30,13 +31,11 @@ use core::ops::Bound;
 
 use crate::free::TrieNodeStore;
 use crate::ordered_index::OrderedIndex;
-use crate::record::{
-    Allocation, AllocationId, Claim, Holder, Pool, PoolBlock, PoolId, Tenant, TenantId,
-};
+use crate::record::{Pool, PoolBlock, PoolId, Tenant, TenantId};
 use crate::state::layout;
-use crate::types::{Name, Phase, Prefix, Usage, block_quota_usage};
+use crate::types::{Name, Prefix, Usage, block_quota_usage};
 
-use super::keys::{claim_key, pool_key, tenant_key};
+use super::keys::{pool_key, tenant_key};
 use super::tables::{InconsistencyReason, Tables};
 use aliases::AliasIndex;
 use children::ChildBlockIndex;
@@ -50,7 +49,7 @@ use owners::OwnerIndex;
 use pool::PoolIndex;
 use selectors::SelectorIndex;
 use suspects::SuspectIndex;
-use usage::{AddOrRemove, SubtreeUsage};
+use usage::AddOrRemove;
 
 /// All data that is derived from the records.
 #[derive(Debug, Default)]
@@ -415,211 +414,6 @@ impl StateIndexes {
                 *owner == tenant && domain == space && block.contains(*there)
             })
             .map(|((_, _, there), pool)| (*there, *pool))
-    }
-
-    pub(crate) fn allocation_add(
-        &mut self,
-        tables: &Tables,
-        id: AllocationId,
-        allocation: &Allocation,
-    ) -> Result<(), InconsistencyReason> {
-        self.allocation_place(tables, id, allocation)?;
-        self.claim_name_add(tables, id, allocation)?;
-        self.claim_holder_add(tables, id, allocation)
-    }
-
-    /// Adds an allocation to its pool's free-space trie and counters, and to its class.
-    pub(super) fn allocation_place(
-        &mut self,
-        tables: &Tables,
-        id: AllocationId,
-        allocation: &Allocation,
-    ) -> Result<(), InconsistencyReason> {
-        self.classes
-            .add_or_remove_claim(id, allocation, AddOrRemove::Add);
-        self.update_free_space(tables, id, allocation, AddOrRemove::Add)
-    }
-
-    /// Adds an allocation to the free-space trie and the counters, or removes it.
-    fn update_free_space(
-        &mut self,
-        tables: &Tables,
-        id: AllocationId,
-        allocation: &Allocation,
-        step: AddOrRemove,
-    ) -> Result<(), InconsistencyReason> {
-        if allocation.is_range_claim() {
-            return Ok(());
-        }
-        let index = self.pools.get_mut(id_to_index(allocation.pool));
-        let index = index.and_then(Option::as_deref_mut);
-        let index = index.ok_or("an allocation has no pool")?;
-        let trie = index.trie_containing_mut(allocation.block);
-        let trie = trie.ok_or("an allocation lies outside its pool")?;
-        let done = match step {
-            AddOrRemove::Add => trie.allocate(&mut self.nodes, allocation.block, id).is_ok(),
-            AddOrRemove::Remove => trie.release(&mut self.nodes, allocation.block) == Some(id),
-        };
-        if !done {
-            return Err("two holds overlap");
-        }
-        index.update_cidr_utilization(allocation.block, step);
-        index.usage.add_or_remove_allocation(allocation, step);
-        index.policy.add_or_remove_holder(allocation, step);
-        match &allocation.holder {
-            Holder::Claim(claim) => {
-                let key = (claim.tenant, allocation.block, id);
-                self.cross_tenant
-                    .add_or_remove_allocation(tables, allocation.pool, key, step);
-                let usage = self.tenant_usage_mut(claim.tenant);
-                update_tenant_usage(
-                    usage.ok_or("a claim has no tenant")?,
-                    allocation.block,
-                    step,
-                );
-            }
-            Holder::Child { .. } => {}
-            Holder::Reservation { .. } => {
-                match step {
-                    AddOrRemove::Add => index.excluded_blocks.insert(allocation.block, id),
-                    AddOrRemove::Remove => index.excluded_blocks.remove(&allocation.block),
-                };
-            }
-        }
-        let part = SubtreeUsage::of_allocation(allocation);
-        self.update_subtree_usage(tables, Some(allocation.pool), part, step);
-        Ok(())
-    }
-
-    pub(crate) fn allocation_remove(
-        &mut self,
-        tables: &Tables,
-        id: AllocationId,
-        allocation: &Allocation,
-    ) {
-        if let Some(claim) = allocation.claim() {
-            self.remove_claim_from_indexes(id, allocation, claim);
-        }
-        self.update_free_space(tables, id, allocation, AddOrRemove::Remove)
-            .expect("an allocation is in the trie of its pool");
-    }
-
-    /// Removes an allocation from the claim indexes before it changes. Its block, pool and tenant must not change.
-    pub(crate) fn allocation_change_begin(&mut self, id: AllocationId, allocation: &Allocation) {
-        let claim = allocation
-            .claim()
-            .expect("only a claim's allocation has a lifecycle");
-        self.remove_claim_from_indexes(id, allocation, claim);
-        if let Some(index) = self.pool_mut(allocation.pool) {
-            index
-                .usage
-                .add_or_remove_allocation(allocation, AddOrRemove::Remove);
-        }
-    }
-
-    /// Adds an allocation to the claim indexes after it has changed.
-    pub(crate) fn allocation_change_end(
-        &mut self,
-        tables: &Tables,
-        id: AllocationId,
-        before: &Allocation,
-    ) {
-        let allocation = tables.allocation(id);
-        self.classes
-            .add_or_remove_claim(id, allocation, AddOrRemove::Add);
-        self.claim_name_add(tables, id, allocation)
-            .and_then(|()| self.claim_holder_add(tables, id, allocation))
-            .expect("the change was validated");
-        if let Some(index) = self.pool_mut(allocation.pool) {
-            index
-                .usage
-                .add_or_remove_allocation(allocation, AddOrRemove::Add);
-            if before.marks().placement != allocation.marks().placement {
-                index
-                    .policy
-                    .add_or_remove_holder(before, AddOrRemove::Remove);
-                index
-                    .policy
-                    .add_or_remove_holder(allocation, AddOrRemove::Add);
-            }
-        }
-    }
-
-    /// Indexes an active claim by name. Changes only `claim_names` and `claims`.
-    pub(super) fn claim_name_add(
-        &mut self,
-        tables: &Tables,
-        id: AllocationId,
-        allocation: &Allocation,
-    ) -> Result<(), InconsistencyReason> {
-        let Some(claim) = allocation
-            .claim()
-            .filter(|_| allocation.phase != Phase::Released)
-        else {
-            return Ok(());
-        };
-        if !self
-            .claim_names
-            .insert(claim_key(claim), id, tables.claim_keys())
-        {
-            return Err("two claims of a tenant have one name");
-        }
-        self.claims = self.claims.saturating_add(1);
-        Ok(())
-    }
-
-    /// Indexes a claim by owner and lifecycle. Changes only `owners` and `lifecycle`.
-    pub(super) fn claim_holder_add(
-        &mut self,
-        tables: &Tables,
-        id: AllocationId,
-        allocation: &Allocation,
-    ) -> Result<(), InconsistencyReason> {
-        if allocation.claim().is_none() {
-            return Ok(());
-        }
-        if (allocation.phase == Phase::Released) != allocation.grace_period().is_some() {
-            return Err("the phase contradicts the grace period");
-        }
-        self.owners.allocation_add(tables, id, allocation)?;
-        self.lifecycle.add(tables, id, allocation)
-    }
-
-    fn remove_claim_from_indexes(
-        &mut self,
-        id: AllocationId,
-        allocation: &Allocation,
-        claim: &Claim,
-    ) {
-        if allocation.phase != Phase::Released {
-            let removed = self.claim_names.remove(claim_key(claim), id);
-            assert!(removed, "a claim is indexed by its name");
-            self.claims = self.claims.saturating_sub(1);
-        }
-        self.classes
-            .add_or_remove_claim(id, allocation, AddOrRemove::Remove);
-        self.owners.allocation_remove(id, allocation);
-        self.lifecycle.remove(id, allocation);
-    }
-
-    /// Updates the subtree usage of a pool and its ancestors, of which there are at most 16.
-    fn update_subtree_usage(
-        &mut self,
-        tables: &Tables,
-        mut next: Option<PoolId>,
-        part: SubtreeUsage,
-        step: AddOrRemove,
-    ) {
-        while let Some(id) = next {
-            if let Some(index) = self.pool_mut(id) {
-                index.subtree.add_or_remove(part, step);
-            }
-            next = tables
-                .pools
-                .get(id)
-                .and_then(|pool| pool.parent)
-                .map(|(parent, _)| parent);
-        }
     }
 }
 

@@ -1,9 +1,10 @@
 //! The `ipam-bench` binary: benchmarks a three-node cluster, and comparable systems, on the local host.
 //!
-//! It asserts nothing, because results depend on the host's other load. The nodes are real processes on loopback with
+//! Only the benchmark `growth` can fail, because other results depend on the host's other load. The nodes are real processes on loopback with
 //! fsync enabled, and share the host with the load generator. Use an optimised build.
 
 mod benchmarks;
+mod enterprise;
 mod fill;
 mod latencies;
 mod load;
@@ -21,8 +22,8 @@ use clap::{Parser, ValueEnum};
 use tokio::time::sleep;
 
 use benchmarks::{
-    backup, claims, compare, compare_builds, distance, import, leader_kill, plans, pods, publish,
-    reads, scale,
+    backup, claims, compare, compare_builds, distance, growth, import, import_growth, leader_kill,
+    plans, pods, publish, reads, scale, stalls,
 };
 use machine::CpuTicks;
 use peers::BaselineSystem;
@@ -42,7 +43,7 @@ struct Arguments {
     /// Run only these benchmarks
     #[arg(long, value_enum, value_name = "NAMES", value_delimiter = ',')]
     only: Vec<Benchmark>,
-    /// Compare with another build: its `ipamd` with `--only claims`, its `ipamctl` with `--only import` or `publish`
+    /// Compare with another build: its `ipamctl` with `--only import` or `publish`, and its `ipamd` with any of `claims`, `growth`, `import-growth`, `stalls` and `scale`
     #[arg(long, value_name = "BINARY")]
     against: Option<PathBuf>,
     /// Also write the results to this file, as JSON
@@ -69,6 +70,12 @@ enum Benchmark {
     Reads,
     /// How long claims wait for the largest changes of the address plan
     Plans,
+    /// How long claims wait for the largest reads, with 20,000 subnets
+    Stalls,
+    /// Server CPU time of each operation with 2,000 and 20,000 subnets; fails if one grows more than its response
+    Growth,
+    /// Time to import 2,000 and 20,000 networks with DHCP ranges
+    ImportGrowth,
     /// Failover time after the leader is killed
     LeaderKill,
     /// Time to add a pod's address with `ipam-cni`, compared with host-local
@@ -89,12 +96,8 @@ enum Benchmark {
 async fn main() -> Result<()> {
     let arguments = Arguments::parse();
     ensure!(
-        arguments.against.is_none()
-            || matches!(
-                arguments.only[..],
-                [Benchmark::Claims | Benchmark::Import | Benchmark::Publish]
-            ),
-        "--against requires --only claims, import or publish"
+        arguments.against.is_none() || can_compare_builds(&arguments.only),
+        "--against requires --only import, --only publish, or any of claims, growth, import-growth, stalls and scale"
     );
     let mut report = BenchmarkReport::new(machine::describe_host()?);
     report.print_machine();
@@ -117,6 +120,7 @@ async fn main() -> Result<()> {
         count: arguments.rounds,
         duration: Duration::from_secs(arguments.seconds),
     };
+    let (other, mut grown) = (arguments.against.as_deref(), Vec::new());
     let mut host = Table::new("host", &["benchmark", "CPU steal time"]);
     for benchmark in Benchmark::value_variants() {
         if !arguments.only.is_empty() && !arguments.only.contains(benchmark) {
@@ -134,13 +138,21 @@ async fn main() -> Result<()> {
             Benchmark::Distance => distance::benchmark_distance(rounds, etcd).await?,
             Benchmark::Reads => vec![reads::benchmark_reads(rounds, etcd).await?],
             Benchmark::Plans => vec![plans::benchmark_plan_changes().await?],
+            Benchmark::Stalls => vec![stalls::benchmark_stalls(other).await?],
+            Benchmark::Growth => {
+                let (table, failed) = growth::benchmark_growth(other).await?;
+                grown = failed;
+                vec![table]
+            }
+            Benchmark::ImportGrowth => {
+                vec![import_growth::benchmark_import_growth(rounds.count, other).await?]
+            }
             Benchmark::LeaderKill => vec![leader_kill::benchmark_failover().await?],
             Benchmark::Pods => {
                 vec![pods::benchmark_cni_add(program(BaselineSystem::HostLocal)).await?]
             }
             Benchmark::Compare => vec![compare::benchmark_ipamctl_compare().await?],
             Benchmark::Import => {
-                let other = arguments.against.as_deref();
                 vec![
                     import::benchmark_ipamctl_import(&arguments.import, rounds.count, other)
                         .await?,
@@ -151,7 +163,7 @@ async fn main() -> Result<()> {
                 None => publish::benchmark_ipamctl_publish().await?,
             }],
             Benchmark::Backup => vec![backup::benchmark_continuous_backup().await?],
-            Benchmark::Scale => vec![scale::benchmark_scale(rounds).await?],
+            Benchmark::Scale => vec![scale::benchmark_scale(rounds, other).await?],
         };
         for table in tables {
             table.print();
@@ -171,5 +183,22 @@ async fn main() -> Result<()> {
     if let Some(path) = arguments.json {
         std::fs::write(&path, report.to_json()).with_context(|| path.display().to_string())?;
     }
+    ensure!(
+        grown.is_empty(),
+        "the cost of these operations grows more than their response: {}",
+        grown.join(", ")
+    );
     Ok(())
+}
+
+/// Whether `--against` names the same kind of binary for all of these benchmarks.
+fn can_compare_builds(only: &[Benchmark]) -> bool {
+    use Benchmark::{Claims, Growth, Import, ImportGrowth, Publish, Scale, Stalls};
+    let takes_ipamd = |benchmark| {
+        matches!(
+            benchmark,
+            &(Claims | Growth | ImportGrowth | Stalls | Scale)
+        )
+    };
+    matches!(only, [Import | Publish]) || (!only.is_empty() && only.iter().all(takes_ipamd))
 }

@@ -20,7 +20,7 @@ pub(crate) struct EndedAllocationIndex {
     blocks: BTreeSet<(TenantAndSpaceIds, Prefix, u64)>,
     /// Those in another tenant's pool, by the holder's tenant and block.
     cross_tenant: BTreeSet<(InternedStringId, Prefix, u64)>,
-    /// Those that had an owner, by the owner's hash and the holder's tenant.
+    /// The ended allocations that had an owner, by the owner's hash and the holder's tenant.
     owners: BTreeSet<(u32, InternedStringId, u64)>,
     /// By the name and the tenant of the pool.
     pools: BTreeSet<(InternedStringId, InternedStringId, u64)>,

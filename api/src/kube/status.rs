@@ -10,7 +10,7 @@ use super::paths::Paths;
 use crate::problem::{Code, Problem, field_message};
 
 /// How deployment tools create a pool before its claims. They would otherwise sort these kinds by name.
-const CREATE_POOL_FIRST_HINT: &str = "If it is deployed together with this object: for Helm, annotate the pool with helm.sh/hook: pre-install; for \
+const CREATE_POOL_FIRST_HINT: &str = "If it is deployed together with this object: for Helm, put the pool in a release of its own and install that first; for \
     kustomize, list it first and set sortOptions: {order: fifo}; for Argo CD, annotate it with argocd.argoproj.io/sync-wave: \"-1\"; \
     for Flux, put it in its own Kustomization and use dependsOn.";
 

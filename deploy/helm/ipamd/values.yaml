@@ -160,8 +160,13 @@ loadBalancers:
   # The name under which the pools list this cluster's controller, such as east-lb. Setting it installs the controller.
   cluster: ""
   tenant: default
-  # The pools of the addresses. The first of each address family is the default.
+  # The pools of the addresses.
   pools: []
+  # Limits pools to namespaces, such as {public: [ingress]}. A pool that is not listed here, or has ["*"], serves all namespaces.
+  namespaces: {}
+  # The pools for a Service that asks for none. It gets an address from the first that serves its namespace and is not full.
+  # Default: only the first of `pools` that serves its namespace, for each address family.
+  autoAssign: []
   # Record the addresses that Services have and report conflicts, but change no Service.
   recordOnly: false
   # Serve the Services of this class. Default: those without a class.

@@ -3,6 +3,11 @@
 {{ if not (regexMatch "^v?0\\.[0-5]\\.[0-9]+$" (include "ipamd.tag" .)) }}true{{ end }}
 {{- end }}
 
+{{/* Not empty if the image is of 0.7.0 or later. */}}
+{{- define "ipamd.isImageFrom070" -}}
+{{ if not (regexMatch "^v?0\\.[0-6]\\.[0-9]+$" (include "ipamd.tag" .)) }}true{{ end }}
+{{- end }}
+
 {{/*
 The replicas of a controller: stated, tolerations, nodeSelector. Unless stated, there are two, or one if only one host can run
 them, because `helm --wait` would wait for the other. `helm template` sees no Nodes.

@@ -11,6 +11,10 @@
 {{- $args := list "load-balancers" (print "--grace-seconds=" (int $settings.deletedServiceGraceSeconds)) }}
 {{- with $settings.loadBalancerClass }}{{ $args = append $args (print "--load-balancer-class=" .) }}{{ end }}
 {{- with $settings.dnsSuffix }}{{ $args = append $args (print "--dns-suffix=" .) }}{{ end }}
+{{- range $pool, $namespaces := $settings.namespaces }}
+  {{- $args = append $args (printf "--namespaces=%s=%s" $pool (join "," $namespaces)) }}
+{{- end }}
+{{- with $settings.autoAssign }}{{ $args = append $args (print "--auto-assign=" (join "," .)) }}{{ end }}
 {{- $tolerations := prepend .Values.tolerations (dict "key" "node-role.kubernetes.io/control-plane" "operator" "Exists" "effect" "NoSchedule") }}
 {{- if .Values.podNetwork.enabled }}
   {{- $tolerations = append $tolerations (dict "key" "node.kubernetes.io/not-ready" "operator" "Exists" "effect" "NoSchedule") }}

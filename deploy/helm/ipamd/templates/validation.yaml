@@ -81,6 +81,22 @@ is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in
   {{- if not $balancers.pools }}
     {{- fail "loadBalancers.pools is empty: name the pools of the Services' addresses" }}
   {{- end }}
+  {{- if and (or $balancers.namespaces $balancers.autoAssign) (not (include "ipamd.isImageFrom070" .)) }}
+    {{- fail "loadBalancers.namespaces and loadBalancers.autoAssign need the image of 0.7.0 or later" }}
+  {{- end }}
+  {{- range $pool, $namespaces := $balancers.namespaces }}
+    {{- if not (has $pool $balancers.pools) }}
+      {{- fail (printf "loadBalancers.namespaces has the pool %s, which is not in loadBalancers.pools" $pool) }}
+    {{- end }}
+    {{- if and (has "*" $namespaces) (gt (len $namespaces) 1) }}
+      {{- fail (printf "loadBalancers.namespaces.%s has both \"*\" and other namespaces: remove one or the other" $pool) }}
+    {{- end }}
+  {{- end }}
+  {{- range $balancers.autoAssign }}
+    {{- if not (has . $balancers.pools) }}
+      {{- fail (printf "loadBalancers.autoAssign has the pool %s, which is not in loadBalancers.pools" .) }}
+    {{- end }}
+  {{- end }}
   {{- if eq $balancers.cluster ($nodeCidrs.cluster | default "") }}
     {{- fail (printf "loadBalancers.cluster equals nodeCidrs.cluster, but each controller reports under its own name: use %s-lb" $balancers.cluster) }}
   {{- end }}

@@ -193,7 +193,8 @@ class KubernetesApi:
 
     def using_other_tools(self) -> None:
         """Helm and kustomize deploy a pool with its claim, and generic commands work as for built-in kinds"""
-        kubectl_identity.a_pool_is_deployed_with_its_claim(self._aggregated, self._work)
+        kubectl_identity.a_pool_is_deployed_with_its_claim(self._aggregated, self._operate, self._work)
+        kubectl_identity.a_pool_stops_being_a_hook(self._aggregated, self._operate, self._context.reader)
         kubectl_identity.generic_tools_work(self._aggregated)
 
     def deleting_a_namespace(self) -> None:
@@ -316,7 +317,8 @@ class KubernetesApi:
     def managing_slices(self) -> str:
         """kubectl's verbs work on a SliceConfig, and sixteen clients patch it through the leader's death"""
         tenant = "kubeslice-avesha"
-        kubectl_slices.every_verb_works(self._tenant(tenant).with_flags(f"--namespace={tenant}"))
+        direct = self._tenant(tenant).with_flags(f"--namespace={tenant}")
+        kubectl_slices.every_verb_works(direct)
         leader = endpoint(HOSTS[0]).ask("GET", "/v1/cluster")[1]["leader"] - 1
         nodes = [self._kubeconfig(tenant, host).with_flags(f"--namespace={tenant}") for host in HOSTS[leader:] + HOSTS[:leader]]
         result = kubectl_slices.concurrent_patches_lose_no_cluster(nodes, self._nodes[leader].kill)

@@ -6,12 +6,15 @@ from collections.abc import Callable
 from pathlib import Path
 
 from kube import Object, refused, run
+from reader import Reader
 
 from .cases import wait
 from .installation import PATIENCE, expect
 from .kubectl_client import API_VERSION, Kubectl, claim, pool
 
 BLOCK = "ipamd/allocated-cidr"
+HELM = ["helm", "--namespace=team"]
+KEPT_BY_HELM = {"annotations": {"helm.sh/resource-policy": "keep"}}
 
 
 def saved_objects_get_their_blocks(kubectl: Kubectl) -> None:
@@ -77,34 +80,62 @@ def generic_tools_work(kubectl: Kubectl) -> None:
     expect(described["properties"]["spec"]["properties"]["prefixLength"]["type"], "integer", "the type of a field")
 
 
-def a_pool_is_deployed_with_its_claim(kubectl: Kubectl, folder: Path) -> None:
-    def write(path: str, *objects: Object) -> None:
-        (folder / path).parent.mkdir(parents=True, exist_ok=True)
-        (folder / path).write_text("\n---\n".join(map(json.dumps, objects)))
-
+def a_pool_is_deployed_with_its_claim(kubectl: Kubectl, ipamctl: Callable[[str], str], folder: Path) -> None:
     both = pool("together", "10.93.0.0/24"), claim("together", "together", 28)
-    write("chart/Chart.yaml", {"apiVersion": "v2", "name": "shop", "version": "1.0.0"})
-    write("chart/templates/net.yaml", *both)
-    helm = ["helm", "--namespace=team"]
-    refused("helm.sh/hook: pre-install", *helm, "install", "unordered", folder / "chart")
-    run(*helm, "uninstall", "unordered")
-    write("chart/templates/net.yaml", pool("together", "10.93.0.0/24", {"annotations": {"helm.sh/hook": "pre-install"}}), both[1])
-    run(*helm, "install", "shop", folder / "chart", "--wait")
+    refused("a release of its own", *HELM, "install", "unordered", _chart(folder / "unordered", *both))
+    run(*HELM, "uninstall", "unordered")
+
+    pools = _chart(folder / "pools", pool("together", "10.93.0.0/24", KEPT_BY_HELM))
+    shop = _chart(folder / "shop", both[1])
+    run(*HELM, "install", "pools", pools, "--wait")
+    run(*HELM, "install", "shop", shop, "--wait")
     before = kubectl.get("ipclaim together")["metadata"]["uid"]
-    run(*helm, "upgrade", "shop", folder / "chart", "--wait")
+    ipamctl("pool edit together --exclude 10.93.0.0/27")
+    run(*HELM, "upgrade", "pools", pools, "--wait")
+    run(*HELM, "upgrade", "shop", shop, "--wait")
     expect(kubectl.get("ipclaim together")["metadata"]["uid"], before, "the claim after an upgrade")
-    run(*helm, "uninstall", "shop")
+    for charts in [shop], [pools, shop]:
+        for chart in reversed(charts):
+            run(*HELM, "uninstall", chart.name)
+        for chart in charts:
+            run(*HELM, "install", chart.name, chart, "--wait")
+        expect(_block(kubectl, "together"), "10.93.0.32/28", f"the block after reinstalling {len(charts)} releases")
+    run(*HELM, "uninstall", "shop", "pools")
     kubectl("delete ippool together")
 
-    write("kustomize/net.yaml", *both)
-    write("kustomize/kustomization.yaml", {"resources": ["net.yaml"]})
+    _write(folder / "kustomize/net.yaml", *both)
+    _write(folder / "kustomize/kustomization.yaml", {"resources": ["net.yaml"]})
     kubectl.refused("sortOptions: {order: fifo}", f"apply -k {folder}/kustomize")
     kubectl("delete ippool together")
-    write("kustomize/kustomization.yaml", {"resources": ["net.yaml"], "sortOptions": {"order": "fifo"}})
+    _write(folder / "kustomize/kustomization.yaml", {"resources": ["net.yaml"], "sortOptions": {"order": "fifo"}})
     kubectl(f"apply -k {folder}/kustomize")
     kubectl.refused("run it again", f"delete -k {folder}/kustomize")
     kubectl(f"delete -k {folder}/kustomize --ignore-not-found")
     kubectl.refused("(NotFound)", "get ippool together")
+
+
+def a_pool_stops_being_a_hook(kubectl: Kubectl, ipamctl: Callable[[str], str], reader: Reader) -> None:
+    def reinstall() -> str:
+        run(*HELM, "uninstall", "shop")
+        run(*HELM, "install", "shop", shop)
+        return _block(kubectl, "hooked")
+
+    hook = pool("hooked", "10.93.1.0/24", {"annotations": {"helm.sh/hook": "pre-install"}})
+    shop = _chart(reader.folder / "shop", hook, claim("hooked", "hooked", 28))
+    run(*HELM, "install", "shop", shop)
+    ipamctl("pool edit hooked --exclude 10.93.1.0/27")
+    expect(reinstall(), "10.93.1.0/28", "the excluded block, of which the guide warns")
+
+    ipamctl("pool edit hooked --exclude 10.93.1.0/27")
+    uids = "get ippool/hooked ipclaim/hooked -o jsonpath={..uid}"
+    before = kubectl(uids)
+    _chart(shop, claim("hooked", "hooked", 28))
+    _chart(reader.folder / "pools", pool("hooked", "10.93.1.0/24", KEPT_BY_HELM))
+    reader.follow("docs/guides/kubectl.md", "If a pool is a hook already", 1, "export HELM_NAMESPACE=team")
+    expect(kubectl(uids), before, "the pool and its claim after the move")
+    expect(reinstall(), "10.93.1.32/28", "the block after the move")
+    run(*HELM, "uninstall", "shop", "pools")
+    kubectl("delete ippool hooked")
 
 
 def a_namespace_ends_and_leaves_what_it_must(kubectl: Kubectl, ipamctl: Callable[[str], str]) -> None:
@@ -173,3 +204,19 @@ def dependents_outlast_changes_of_the_plan(
     kubectl.refused("is an alias", "delete ippool owner-renamed")
     kubectl("delete ipclaim owner")
     kubectl(f"wait ipclaim/of-owner --for delete --timeout={PATIENCE}s")
+
+
+def _block(kubectl: Kubectl, name: str) -> str:
+    return str(kubectl.get(f"ipclaim {name}")["status"]["allocatedCIDR"])
+
+
+def _chart(folder: Path, *objects: Object) -> Path:
+    """Writes a chart with these objects, named after its folder."""
+    _write(folder / "Chart.yaml", {"apiVersion": "v2", "name": folder.name, "version": "1.0.0"})
+    _write(folder / "templates/net.yaml", *objects)
+    return folder
+
+
+def _write(file: Path, *objects: Object) -> None:
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text("\n---\n".join(map(json.dumps, objects)))

@@ -319,6 +319,7 @@ class KubernetesApi:
         tenant = "kubeslice-avesha"
         direct = self._tenant(tenant).with_flags(f"--namespace={tenant}")
         kubectl_slices.every_verb_works(direct)
+        kubectl_slices.a_chart_is_rendered_and_applied(direct, self._aggregated, self._work / "slices")
         leader = endpoint(HOSTS[0]).ask("GET", "/v1/cluster")[1]["leader"] - 1
         nodes = [self._kubeconfig(tenant, host).with_flags(f"--namespace={tenant}") for host in HOSTS[leader:] + HOSTS[:leader]]
         result = kubectl_slices.concurrent_patches_lose_no_cluster(nodes, self._nodes[leader].kill)

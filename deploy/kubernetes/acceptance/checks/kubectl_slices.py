@@ -1,10 +1,12 @@
 """KubeSlice's kinds with a real kubectl. `.ci/pages` runs the commands of their guide."""
 
+import json
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
-from kube import Object, attempt, run
+from kube import Object, attempt, refused, run
 
 from .cases import wait
 from .installation import expect
@@ -34,6 +36,22 @@ def every_verb_works(kubectl: Kubectl) -> None:
     kubectl.refused("(MethodNotAllowed)", "delete workersliceconfig red-a")
     kubectl("delete sliceconfig --all")
     expect(kubectl("get sliceconfigs,sliceipams,workersliceconfigs,ippools -o name"), "", "the objects that are left")
+
+
+def a_chart_is_rendered_and_applied(direct: Kubectl, aggregated: Kubectl, chart: Path) -> None:
+    """Helm installs no SliceConfig in either way of connecting. An applied one has its subnets at once, and no conditions."""
+    (chart / "templates").mkdir(parents=True)
+    (chart / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": "slices", "version": "1.0.0"}))
+    (chart / "templates/red.yaml").write_text(json.dumps(_slice("a")))
+    for way, reason in (direct, "ipamd has nothing at this path"), (aggregated, 'no matches for kind "SliceConfig"'):
+        refused(reason, "helm", "install", "slices", chart, f"--kubeconfig={way.kubeconfig}", f"--namespace={direct.tenant}")
+    expect(direct("get sliceconfigs -o name"), "", "the slices after Helm has failed")
+    run(*direct.command("apply -f -"), stdin=run("helm", "template", "slices", chart))
+    expect(_subnets(direct), {"a": "10.1.0.0/24"}, "the subnets of a rendered chart")
+    for name in "sliceconfig/red", "sliceipam/red", "workersliceconfig/red-a":
+        expect(direct.get(name)["status"].get("conditions"), None, f"the conditions of {name}")
+    direct("wait --for=create workersliceconfig/red-a --timeout=30s")
+    direct("delete sliceconfig red")
 
 
 def concurrent_patches_lose_no_cluster(nodes: list[Kubectl], kill_first_node: Callable[[], None]) -> str:

@@ -3,6 +3,7 @@
 //! 1. A Service's new addresses are claimed atomically and set in one patch.
 //! 2. The claims stay if the patch fails. The next attempt finds them.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -162,9 +163,9 @@ impl Assigner {
                 }
             };
             let kept: Option<Vec<IpAddr>> = sources.iter().map(Source::kept).collect();
-            let holders = [&service.holder, &service.requested_holder];
-            if kept.is_none() || holders[0] != holders[1] {
-                let is_deferred = holders.iter().any(|it| changing.contains(it));
+            let holders = service.holders().chain([&service.requested_holder]);
+            if kept.is_none() || service.holder != service.requested_holder {
+                let is_deferred = holders.clone().any(|it| changing.contains(it));
                 let is_paused = self.must_wait(service, None);
                 // A Service that cannot be patched must not hold up its group.
                 if !is_paused || self.writes[&service.id].is_pending(service) {
@@ -268,51 +269,100 @@ impl Write {
     }
 }
 
-/// Returns all addresses of the Service, in the order of the sources.
+/// Tries the Service's choices in turn, and returns all its addresses. `preferred` is the first choice without returning addresses.
 async fn claim_addresses(
     ipamd: ClusterClient<'_>,
     decider: &Decider<'_>,
     service: &Service,
-    sources: &[Source],
+    preferred: &[Source],
 ) -> Result<Result<Vec<IpAddr>, Refusal>> {
-    let mut released = Vec::new();
-    if sources.iter().any(|it| matches!(it, Source::New { .. })) {
-        released = list_released(ipamd, &service.requested_holder).await?;
-        released.retain(|it| decider.may_return(service, it.cidr.0.first()));
+    if preferred.iter().all(|it| it.address().is_some()) {
+        return claim_sources(ipamd, decider, service, preferred, &[]).await;
     }
-    let requests = |released: &[Allocation]| {
-        sources
-            .iter()
-            .filter_map(|it| source_request(decider, service, it, released))
-            .collect()
-    };
-    let mut result = send_claims(ipamd, None, requests(&released)).await?;
-    // A former address may have been excluded since.
-    if !released.is_empty()
-        && result
-            .as_ref()
-            .is_err_and(|it| it.reason == Reason::AddressInUse)
-    {
-        result = send_claims(ipamd, None, requests(&[])).await?;
+    let mut released = list_released(ipamd, &service.requested_holder).await?;
+    released.sort_by_key(|it| Reverse(it.revision));
+    let addresses: Vec<IpAddr> = released.iter().map(|it| it.cidr.0.first()).collect();
+    let is_returning =
+        |sources: &Vec<Source>| sources.iter().any(|it| matches!(it, Source::Returned(_)));
+    let returning = decider.choices(service, &addresses).into_iter().flatten();
+    for sources in returning.filter(is_returning).collect::<Vec<_>>() {
+        let result = claim_sources(ipamd, decider, service, &sources, &released).await?;
+        // A former address may have been excluded since, or the pool of the other family may be full.
+        if !is_refused_with(&result, &[Reason::AddressInUse, Reason::PoolExhausted]) {
+            return Ok(result);
+        }
     }
+    let first = claim_sources(ipamd, decider, service, preferred, &[]).await?;
+    if !is_refused_with(&first, &[Reason::PoolExhausted]) {
+        return Ok(first);
+    }
+    let overflow = decider.choices(service, &[]).unwrap_or_default();
+    for sources in overflow.iter().skip(1) {
+        let result = claim_sources(ipamd, decider, service, sources, &[]).await?;
+        if !is_refused_with(&result, &[Reason::PoolExhausted]) {
+            return Ok(result);
+        }
+    }
+    Ok(
+        first.map_err(|Refusal { reason, message }| match overflow.len() {
+            ..=1 => reason.because(message),
+            _ => reason.because(format!(
+                "all of the Service's pools in loadBalancers.autoAssign are full: {message}"
+            )),
+        }),
+    )
+}
+
+fn is_refused_with(result: &Result<Vec<IpAddr>, Refusal>, reasons: &[Reason]) -> bool {
+    result
+        .as_ref()
+        .is_err_and(|it| reasons.contains(&it.reason))
+}
+
+/// Claims the addresses in one atomic batch, and returns them in the order of the sources.
+async fn claim_sources(
+    ipamd: ClusterClient<'_>,
+    decider: &Decider<'_>,
+    service: &Service,
+    sources: &[Source],
+    released: &[Allocation],
+) -> Result<Result<Vec<IpAddr>, Refusal>> {
+    if let Err(refusal) = decider.check_usable(sources) {
+        return Ok(Err(refusal));
+    }
+    let requests = sources
+        .iter()
+        .filter_map(|it| source_request(decider, service, it, released));
+    let result = send_claims(ipamd, None, requests.collect()).await?;
     Ok(result.and_then(|claims| {
         let mut blocks = claims.iter().map(|it| it.status.allocated_cidr.0);
         let addresses = sources.iter().filter_map(|source| {
             let address = source.kept().or_else(|| Some(blocks.next()?.first()))?;
-            // Its conflict has just ended, or ipamd was restored since the claims were read.
-            let user = decider.view.other_users(service, address).next();
-            Some(
-                match user.filter(|_| matches!(source, Source::New { .. })) {
-                    Some(user) => Err(Reason::AddressInUse.because(format!(
-                        "ipamd offers {address}, which Service {} has",
-                        user.id
-                    ))),
-                    None => Ok(address),
-                },
-            )
+            Some(match source {
+                Source::New { .. } | Source::Returned(_) => check_offer(decider, service, address),
+                Source::Kept(_) | Source::Held(_) | Source::Exact { .. } => Ok(address),
+            })
         });
         addresses.collect()
     }))
+}
+
+/// Checks an address that ipamd has chosen. Since the round began, a conflict may have ended, ipamd may have been restored, or
+/// two pools may have been merged.
+fn check_offer(
+    decider: &Decider<'_>,
+    service: &Service,
+    address: IpAddr,
+) -> Result<IpAddr, Refusal> {
+    if let Some(user) = decider.view.other_users(service, address).next() {
+        let message = format!("ipamd offers {address}, which Service {} has", user.id);
+        return Err(Reason::AddressInUse.because(message));
+    }
+    decider
+        .view
+        .pools
+        .check_address(&service.id.namespace, address)?;
+    Ok(address)
 }
 
 /// ipamd would return the block of the claim's name, and only from the pool that the claim names.
@@ -343,21 +393,16 @@ fn source_request(
             Some(*address),
             None,
         ),
-        Source::New { family, pool } => {
-            match released
-                .iter()
-                .filter(|it| it.family == *family)
-                .max_by_key(|it| it.revision)
-            {
-                Some(last) => (
-                    *family,
-                    last.pool.clone(),
-                    Some(last.cidr.0.first()),
-                    last.claim.as_ref(),
-                ),
-                None => (*family, pool.as_str().into(), None, None),
-            }
+        Source::Returned(address) => {
+            let last = released.iter().find(|it| it.cidr.0.first() == *address)?;
+            (
+                last.family,
+                last.pool.clone(),
+                Some(*address),
+                last.claim.as_ref(),
+            )
         }
+        Source::New { family, pool } => (*family, pool.as_str().into(), None, None),
     };
     // A pool with `returnByName` needs the former name.
     let former_name = former_name

@@ -10,19 +10,30 @@ use api::fields::Labels;
 use api::host_labels::DNS_NAME_LABEL;
 use ipam_types::name::{LABEL_VALUE_BYTES_MAX, Name};
 
+use super::policy::Policy;
 use super::pools::ServicePools;
 use super::records::{Claims, SHARED_BY_LABEL, ServiceClaim};
 use super::refusal::{Reason, Refusal};
 use super::service::{Holder, Service};
 use crate::reconcile::cluster::Cluster;
 
-pub(super) const OUTSIDE_POOLS: &str = "OutsidePools";
-pub(super) const IRREGULAR_SHARING: &str = "IrregularSharing";
+const OUTSIDE_POOLS: &str = "OutsidePools";
+const IRREGULAR_SHARING: &str = "IrregularSharing";
+const UNSAFE_SHARING: &str = "UnsafeSharing";
+const NAMESPACE_NOT_ALLOWED: &str = "NamespaceNotAllowed";
+/// The reasons of the events that [`Comparison::irregularities`] returns.
+pub(super) const IRREGULARITIES: [&str; 4] = [
+    OUTSIDE_POOLS,
+    IRREGULAR_SHARING,
+    UNSAFE_SHARING,
+    NAMESPACE_NOT_ALLOWED,
+];
 
 /// What the flags say about a round.
 #[derive(Debug, Default)]
 pub(super) struct Settings {
     pub(super) pools: Vec<Name>,
+    pub(super) policy: Policy,
     pub(super) class: Option<String>,
     /// With a leading dot.
     pub(super) dns_suffix: Option<String>,
@@ -146,10 +157,8 @@ impl<'a> Comparison<'a> {
         let is_settled = |member: &&Service| {
             let spec = &member.spec;
             *member.applied_request() == spec.request.placement
-                && spec
-                    .families
-                    .iter()
-                    .all(|family| member.addresses_of(*family).next().is_some())
+                && member.former_holder().is_none()
+                && spec.families.iter().all(|it| member.has_family(*it))
         };
         let members = self.members(&claim.holder);
         !members.is_empty() && members.iter().all(is_settled)
@@ -183,33 +192,58 @@ impl<'a> Comparison<'a> {
         )))
     }
 
-    /// The reason and message of an event, if another allocator has given a Service an address that this one would not.
-    pub(super) fn irregularity(
+    /// The warnings about an address that the Service keeps, each as the reason and message of an event.
+    pub(super) fn irregularities(
         &self,
         claims: &Claims,
         service: &Service,
         address: IpAddr,
-    ) -> Option<(&'static str, String)> {
+    ) -> Vec<(&'static str, String)> {
+        let mut found = Vec::new();
         if !self.settings.serves(service) || !service.addresses.contains(&address) {
-            return None;
+            return found;
+        }
+        let mut sharers = self
+            .other_users(service, address)
+            .filter(|it| it.addresses.contains(&address));
+        if let Some((other, risk)) =
+            sharers.find_map(|it| Some((&it.id, service.sharing_risk(it)?)))
+        {
+            found.push((
+                UNSAFE_SHARING,
+                format!(
+                    "Service {other} also has {address}, and {risk}. Two hosts may announce the address, and another allocator \
+                     may refuse it. Give both the policy Cluster, or both Local with equal selectors"
+                ),
+            ));
         }
         if self.is_outside(claims, address) {
             let pools = self.pools.describe();
-            return Some((
-                OUTSIDE_POOLS,
-                format!("{address} is outside {pools}, so ipamd does not hold it"),
-            ));
+            let message = format!("{address} is outside {pools}, so ipamd does not hold it");
+            found.push((OUTSIDE_POOLS, message));
+            return found;
+        }
+        if let Err(refusal) = self.pools.check_address(&service.id.namespace, address) {
+            let message = format!(
+                "{}. The Service keeps the address, but will not get it back after a deletion",
+                refusal.message
+            );
+            found.push((NAMESPACE_NOT_ALLOWED, message));
         }
         let is_stranger = |it: &&Service| {
             it.holder != service.holder && it.requested_holder != service.requested_holder
         };
-        let other = &self.other_users(service, address).find(is_stranger)?.id;
-        Some((
-            IRREGULAR_SHARING,
-            format!(
-                "Service {other} also has {address}, but another namespace or sharing key. Once deleted, they may not be able to share it again"
-            ),
-        ))
+        if let Some(Service { id: other, .. }) =
+            self.other_users(service, address).find(is_stranger)
+        {
+            found.push((
+                IRREGULAR_SHARING,
+                format!(
+                    "Service {other} also has {address}, but another namespace or sharing key. Once deleted, they may not be able to share it again"
+                ),
+            ));
+        }
+        found
     }
 
     /// Whether the address is of no concern to ipamd.

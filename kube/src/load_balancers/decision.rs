@@ -9,8 +9,7 @@ use super::comparison::Comparison;
 use super::pools::ServicePool;
 use super::records::{Claims, ServiceClaim, describe_other_cluster};
 use super::refusal::{Reason, Refusal};
-use super::request::Placement;
-use super::service::{Applied, Holder, Service, ServiceStatus};
+use super::service::{Applied, FamilyPolicy, Holder, Service, ServiceStatus};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
@@ -22,7 +21,9 @@ pub(super) enum Source {
         address: IpAddr,
         pool: String,
     },
-    /// The address that its holder has released last, if that fits the request, or else any of the pool.
+    /// Its holder has released it, and its grace period has not ended.
+    Returned(IpAddr),
+    /// Any address of the pool.
     New {
         family: Family,
         pool: String,
@@ -48,7 +49,28 @@ impl Source {
     pub(super) fn kept(&self) -> Option<IpAddr> {
         match self {
             Self::Kept(address) => Some(*address),
-            Self::Held(_) | Self::Exact { .. } | Self::New { .. } => None,
+            Self::Held(_) | Self::Exact { .. } | Self::Returned(_) | Self::New { .. } => None,
+        }
+    }
+
+    /// Returns `None` if ipamd chooses the address.
+    pub(super) fn address(&self) -> Option<IpAddr> {
+        match self {
+            Self::Kept(address)
+            | Self::Held(address)
+            | Self::Exact { address, .. }
+            | Self::Returned(address) => Some(*address),
+            Self::New { .. } => None,
+        }
+    }
+
+    pub(super) fn family(&self) -> Family {
+        match self {
+            Self::Kept(address)
+            | Self::Held(address)
+            | Self::Exact { address, .. }
+            | Self::Returned(address) => Family::of(*address),
+            Self::New { family, .. } => *family,
         }
     }
 }
@@ -74,70 +96,114 @@ impl<'a> Decider<'a> {
         }
     }
 
-    /// The sources of all its addresses. After a refusal, the Service keeps what it has.
+    /// The sources of all addresses of the Service, unless a pool is full or an address returns from its grace period.
+    /// After a refusal, the Service keeps what it has.
     pub(super) fn decide(&self, service: &Service) -> Result<Vec<Source>, Refusal> {
-        let mut sources = Vec::new();
-        let wishes = self.wishes(service)?;
-        for wish in &wishes {
-            if self.keeps(service, *wish) {
-                sources.extend(service.addresses_of(wish.family).map(Source::Kept));
-            } else if !self.may_lack(service, *wish)
-                || wishes.iter().all(|it| self.may_lack(service, *it))
-            {
-                sources.push(self.new_source(service, *wish)?);
-            }
-        }
-        // Another allocator may have chosen another order.
-        if sources.iter().all(|it| it.kept().is_some()) {
-            sources.sort_by_key(|source| {
-                service
-                    .addresses
-                    .iter()
-                    .position(|it| Some(*it) == source.kept())
-            });
-        }
+        let sources = self.choices(service, &[])?.swap_remove(0);
+        self.check_usable(&sources)?;
         Ok(sources)
     }
 
-    /// Whether a Service may get back this address of its holder.
-    pub(super) fn may_return(&self, service: &Service, address: IpAddr) -> bool {
-        self.view.pools.containing(address).is_some()
-            && self.view.users(address).is_empty()
-            && self
-                .wishes(service)
-                .is_ok_and(|all| all.iter().any(|it| it.accepts(address)))
+    /// The ways to give the Service all its addresses: at least one, and the preferred one first. The next is for when a pool is full.
+    ///
+    /// `released` has the holder's addresses that are in their grace period, the most recent first.
+    pub(super) fn choices(
+        &self,
+        service: &Service,
+        released: &[IpAddr],
+    ) -> Result<Vec<Vec<Source>>, Refusal> {
+        let (mut kept, mut unmet) = (Vec::new(), Vec::new());
+        for wish in self.wishes(service)? {
+            if self.keeps(service, wish) {
+                kept.extend(service.addresses_of(wish.family).map(Source::Kept));
+            } else if service.has_family(wish.family) || !service.stays_incomplete() {
+                unmet.push(wish);
+            }
+        }
+        let choices = self.completions(service, kept, &unmet, released);
+        let is_all_kept = |sources: &[Source]| sources.iter().all(|it| it.kept().is_some());
+        if let Some(id) = self.claims.of_other_clusters.get(&service.requested_holder)
+            && !choices.as_ref().is_ok_and(|it| is_all_kept(&it[0]))
+        {
+            return Err(Reason::AddressInUse.because(describe_other_cluster(self.view.cluster, id)));
+        }
+        let mut choices = choices?;
+        for sources in &mut choices {
+            if is_all_kept(sources) {
+                // Another allocator may have chosen another order.
+                let addresses = &service.addresses;
+                sources.sort_by_key(|source| {
+                    addresses.iter().position(|it| Some(*it) == source.kept())
+                });
+            } else {
+                let families = &service.spec.families;
+                sources.sort_by_key(|source| families.iter().position(|it| *it == source.family()));
+            }
+        }
+        Ok(choices)
+    }
+
+    /// Checks the pools from which ipamd would choose an address. A closed or missing pool does not overflow into the next one,
+    /// because it may hold the Service's former address.
+    pub(super) fn check_usable(&self, sources: &[Source]) -> Result<(), Refusal> {
+        for source in sources {
+            if let Source::New { pool, .. } = source {
+                self.view
+                    .pools
+                    .named(pool)
+                    .map(ServicePool::usable)
+                    .transpose()?;
+            }
+        }
+        Ok(())
     }
 
     /// The status of a Service whose request is applied with these addresses.
     pub(super) fn granted(&self, service: &Service, addresses: Vec<IpAddr>) -> ServiceStatus {
+        let stays_incomplete = service.stays_incomplete();
+        let flaw = addresses.iter().find_map(|it| self.flaw(service, *it));
+        let incomplete_under = service.incomplete_under().filter(|_| stays_incomplete);
+        // Only a change of the holder leaves a group behind.
+        let left = Some(&service.holder).filter(|it| **it != service.requested_holder);
+        let former_holder = left.or(service.former_holder()).filter(|former| {
+            let mut others = addresses
+                .iter()
+                .flat_map(|it| self.view.other_users(service, *it));
+            others.any(|other| other.holder == **former) && **former != service.requested_holder
+        });
         ServiceStatus {
-            refusal: addresses.iter().find_map(|it| self.flaw(service, *it)),
-            applied: self.applied(service, addresses, &service.spec.request.placement),
+            refusal: flaw.or_else(|| missing_family(service).filter(|_| stays_incomplete)),
+            applied: Applied {
+                unheld: self.unheld(service, &addresses),
+                addresses,
+                request: service.spec.request.placement.clone(),
+                incomplete_under,
+                former_holder: former_holder.cloned(),
+            },
         }
     }
 
     pub(super) fn refused(&self, service: &Service, refusal: Refusal) -> ServiceStatus {
         ServiceStatus {
-            applied: self.applied(
-                service,
-                service.addresses.clone(),
-                service.applied_request(),
-            ),
+            applied: Applied {
+                addresses: service.addresses.clone(),
+                unheld: self.unheld(service, &service.addresses),
+                request: service.applied_request().clone(),
+                incomplete_under: service.incomplete_under(),
+                former_holder: service.former_holder().cloned(),
+            },
             refusal: Some(refusal),
         }
     }
 
-    fn applied(&self, service: &Service, addresses: Vec<IpAddr>, request: &Placement) -> Applied {
+    /// The addresses that the Service has, and that ipamd has never held for it.
+    fn unheld(&self, service: &Service, addresses: &[IpAddr]) -> Vec<IpAddr> {
         let is_unheld = |it: &IpAddr| {
             service.addresses.contains(it)
                 && !self.claims.by_address.contains_key(it)
                 && !service.had_claim_for(*it)
         };
-        Applied {
-            unheld: addresses.iter().copied().filter(is_unheld).collect(),
-            addresses,
-            request: request.clone(),
-        }
+        addresses.iter().copied().filter(is_unheld).collect()
     }
 
     /// What is wrong with an address that the Service keeps nevertheless.
@@ -201,31 +267,33 @@ impl<'a> Decider<'a> {
         }
     }
 
-    /// `PreferDualStack` accepts a family without a pool. Accepting a full pool would make the result depend on timing.
-    fn may_lack(&self, service: &Service, wish: Wish<'_>) -> bool {
-        service.spec.prefers_dual_stack
-            && wish.address.is_none()
-            && service.addresses_of(wish.family).next().is_none()
-            && self.view.pools.default_of(wish.family).is_none()
-    }
-
-    /// Whether it has an address of this family, and has not asked for another since it got it.
+    /// Whether the Service has an address of this family, and has not asked for another since it got that address.
     fn keeps(&self, service: &Service, wish: Wish<'_>) -> bool {
-        let (applied, holder) = (service.applied_request(), &service.requested_holder);
-        let mut current = service.addresses_of(wish.family);
+        let applied = service.applied_request();
         let has_new_wish = applied.address(wish.family) != wish.address
             || applied.pools != service.spec.request.placement.pools;
-        let must_leave = |address: IpAddr| {
-            let mut others = self.view.other_users(service, address);
-            let group = self.group_addresses(service, wish);
-            others.any(|other| other.holder == service.holder && other.requested_holder != *holder)
-                || !(group.is_empty() || group.contains(&address))
-        };
-        current.clone().next().is_some()
-            && current.all(|address| {
-                (!has_new_wish || wish.accepts(address))
-                    && (service.holder == *holder || !must_leave(address))
+        service.has_family(wish.family)
+            && service.addresses_of(wish.family).all(|address| {
+                (!has_new_wish || wish.accepts(address)) && !self.must_leave(service, wish, address)
             })
+    }
+
+    /// Whether a change of its sharing key takes the Service away from its address.
+    ///
+    /// If all members of a group ask for one new key, they keep their address, and are patched one after another. A member that
+    /// is patched early still counts for its former group, because the others may change their keys again before their turn.
+    fn must_leave(&self, service: &Service, wish: Wish<'_>, address: IpAddr) -> bool {
+        let holder = &service.requested_holder;
+        let others = self.view.other_users(service, address);
+        let mut strangers = others.filter(|it| it.requested_holder != *holder);
+        if service.holder == *holder {
+            return strangers.any(|it| Some(&it.holder) == service.former_holder());
+        }
+        let (group, left) = (self.group_addresses(service, wish), service.holders());
+        strangers.any(|it| {
+            it.holders()
+                .any(|theirs| left.clone().any(|own| own == theirs))
+        }) || !(group.is_empty() || group.contains(&address))
     }
 
     /// A group has several addresses of a family if its members ask for different ones, as MetalLB allows.
@@ -242,38 +310,125 @@ impl<'a> Decider<'a> {
             .collect()
     }
 
-    fn new_source(&self, service: &Service, wish: Wish<'_>) -> Result<Source, Refusal> {
-        let (pools, holder, family) = (self.view.pools, &service.requested_holder, wish.family);
-        if let Some(id) = self.claims.of_other_clusters.get(holder) {
-            return Err(Reason::AddressInUse.because(describe_other_cluster(self.view.cluster, id)));
+    /// Adds a source for each unmet wish. The known addresses come first, because they decide the pool of the other family.
+    fn completions(
+        &self,
+        service: &Service,
+        mut known: Vec<Source>,
+        unmet: &[Wish<'a>],
+        released: &[IpAddr],
+    ) -> Result<Vec<Vec<Source>>, Refusal> {
+        let mut free = Vec::new();
+        for &wish in unmet {
+            match self.demanded_source(service, wish) {
+                Some(source) => known.push(source?),
+                None => free.push(wish),
+            }
         }
+        free.sort_by_key(|it| (it.pool.is_none(), it.family));
+        let (mut new, pools) = (Vec::<Wish<'a>>::new(), self.view.pools);
+        let known_pool = |known: &[Source]| pools.containing(known.first()?.address()?);
+        for wish in free {
+            let beside = known_pool(&known).or_else(|| new.first()?.pool);
+            match self.former_source(service, wish, beside, released) {
+                Some(source) => known.push(source?),
+                None => new.push(wish),
+            }
+        }
+        self.pool_choices(service, &known, &new, known_pool(&known))
+    }
+
+    /// The source of the address that the Service asks for, or that its group has.
+    fn demanded_source(
+        &self,
+        service: &Service,
+        wish: Wish<'_>,
+    ) -> Option<Result<Source, Refusal>> {
         if let Some(address) = wish.address {
-            return self.exact_source(service, address);
+            return Some(self.exact_source(service, address));
         }
-        let shared = self.group_addresses(service, wish).into_iter();
-        if let Some(source) = shared
-            .map(|it| self.exact_source(service, it))
-            .min_by_key(Result::is_err)
+        let mut shared = self.group_addresses(service, wish);
+        // If the Service has such an address and still needs one, its whole group is leaving that address.
+        shared.retain(|it| !service.addresses.contains(it));
+        if may_lack(service, wish) {
+            shared.retain(|it| self.view.pools.containing(*it).is_some());
+        }
+        let sources = shared.into_iter().map(|it| self.exact_source(service, it));
+        sources.min_by_key(Result::is_err)
+    }
+
+    /// The source of an address that the holder has had before, if the Service may still have it.
+    fn former_source(
+        &self,
+        service: &Service,
+        wish: Wish<'_>,
+        beside: Option<&ServicePool>,
+        released: &[IpAddr],
+    ) -> Option<Result<Source, Refusal>> {
+        let pools = self.view.pools;
+        let fits = |address: IpAddr| {
+            let goes_with_other_family =
+                |pool| wish.pool.is_some() || beside.is_none_or(|it| pools.go_together(it, pool));
+            wish.accepts(address)
+                && pools
+                    .containing(address)
+                    .is_some_and(goes_with_other_family)
+                && pools.check_address(&service.id.namespace, address).is_ok()
+                && self.view.users(address).is_empty()
+        };
+        let spare = self
+            .spare
+            .get(&service.requested_holder)
+            .into_iter()
+            .flatten();
+        match spare
+            .filter(|it| fits(it.address))
+            .max_by_key(|it| it.generation)
         {
-            return source;
+            Some(claim) => Some(self.exact_source(service, claim.address)),
+            None => Some(Ok(Source::Returned(
+                *released.iter().find(|it| fits(**it))?,
+            ))),
         }
-        let spare = self.spare.get(holder).into_iter().flatten();
-        let spare =
-            spare.filter(|it| wish.accepts(it.address) && pools.containing(it.address).is_some());
-        if let Some(claim) = spare.max_by_key(|it| it.generation) {
-            return self.exact_source(service, claim.address);
+    }
+
+    /// Extends `known` in every possible way by a pool for each wish. `beside` is the pool of the other family.
+    fn pool_choices(
+        &self,
+        service: &Service,
+        known: &[Source],
+        wishes: &[Wish<'a>],
+        beside: Option<&ServicePool>,
+    ) -> Result<Vec<Vec<Source>>, Refusal> {
+        let Some((wish, rest)) = wishes.split_first() else {
+            return Ok(vec![known.to_vec()]);
+        };
+        let (pools, namespace, family) = (self.view.pools, &service.id.namespace, wish.family);
+        let candidates = match wish.pool {
+            Some(pool) => pools.check_pool(namespace, pool).map(|()| vec![pool])?,
+            None => pools.automatic(namespace, family, beside),
+        };
+        let has_other_family = !known.is_empty() || !rest.is_empty();
+        if candidates.is_empty() && may_lack(service, *wish) && has_other_family {
+            return self.pool_choices(service, known, rest, beside);
         }
-        let pool = wish
-            .pool
-            .or_else(|| pools.default_of(family))
-            .ok_or_else(|| {
-                Reason::InvalidRequest
-                    .because(format!("none of {} is {family:?}", pools.describe()))
-            })?;
-        Ok(Source::New {
-            family,
-            pool: pool.usable()?.name.clone(),
-        })
+        let (mut choices, mut refusal) = (Vec::new(), None);
+        for pool in candidates {
+            let source = Source::New {
+                family,
+                pool: pool.name.clone(),
+            };
+            match self.pool_choices(service, &[known, &[source]].concat(), rest, Some(pool)) {
+                Ok(found) => choices.extend(found),
+                Err(other) => refusal = refusal.or(Some(other)),
+            }
+        }
+        if choices.is_empty() {
+            return Err(
+                refusal.unwrap_or_else(|| pools.no_automatic_pool(namespace, family, beside))
+            );
+        }
+        Ok(choices)
     }
 
     fn exact_source(&self, service: &Service, address: IpAddr) -> Result<Source, Refusal> {
@@ -281,6 +436,7 @@ impl<'a> Decider<'a> {
         let pool = pools.containing(address).ok_or_else(|| {
             Reason::InvalidRequest.because(format!("{address} is outside {}", pools.describe()))
         })?;
+        pools.check_address(&service.id.namespace, address)?;
         let pool = pool.usable()?.name.clone();
         let others: Vec<&Service> = self.view.other_users(service, address).collect();
         let claim = self.claims.by_address.get(&address);
@@ -311,6 +467,26 @@ impl<'a> Decider<'a> {
             None => Ok(Source::Exact { address, pool }),
         }
     }
+}
+
+/// `PreferDualStack` accepts a family without a pool. Accepting a full pool would make the result depend on timing.
+fn may_lack(service: &Service, wish: Wish<'_>) -> bool {
+    service.spec.family_policy == FamilyPolicy::PreferDualStack
+        && wish.address.is_none()
+        && !service.has_family(wish.family)
+}
+
+/// The refusal for a Service that stays without a family although it requires that family, or asks for an address of it.
+fn missing_family(service: &Service) -> Option<Refusal> {
+    let spec = &service.spec;
+    let family = *spec.families.iter().find(|it| !service.has_family(**it))?;
+    let is_required = spec.family_policy != FamilyPolicy::PreferDualStack
+        || spec.request.placement.address(family).is_some();
+    is_required.then(|| {
+        Reason::InvalidRequest.because(format!(
+            "another allocator has given the Service no {family:?} address. It gets one once its ipFamilyPolicy or its request changes"
+        ))
+    })
 }
 
 fn sharing_refusal(service: &Service, other: &Service, address: IpAddr) -> Option<Refusal> {

@@ -1,4 +1,4 @@
-//! Warns of addresses that MetalLB will not announce. MetalLB itself emits no event for them.
+//! Reads the `IPAddressPools` of MetalLB, and warns of addresses that it will not announce. MetalLB emits no event for those.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -6,75 +6,120 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use ipam_types::command::Range;
+use kube::ResourceExt;
 use kube::api::GroupVersionKind;
+use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::Instant;
 
 use super::service::{Service, ServiceId, format_addresses};
 use crate::kubernetes::{KubernetesClient, Warning, parse_address, parse_cidr};
 
-const LIST_INTERVAL_MIN: Duration = Duration::from_secs(10);
+const LIST_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The `IPAddressPools` are listed only for new addresses and lasting warnings. A watch would keep asking a cluster without that kind.
+/// The last list of the `IPAddressPools`. A watch is not used, because it would fail without pause in a cluster that lacks the kind.
 #[derive(Debug, Default)]
-pub(super) struct AnnouncementCheck {
+pub(super) struct MetalLb {
     listed_at: Option<Instant>,
-    /// The addresses that were in use then, without a warning.
-    announced: BTreeSet<Vec<IpAddr>>,
-    pub(super) warnings: BTreeSet<Warning<ServiceId>>,
+    /// `None` if the cluster has no MetalLB. After a failed list, the previous pools stay.
+    pub(super) pools: Option<Vec<AddressPool>>,
+    /// The Services whose addresses lay in no single pool at the time of the list.
+    pub(super) unannounced: BTreeSet<Warning<ServiceId>>,
+    /// Why the last list failed.
     pub(super) problem: Option<String>,
 }
 
-impl AnnouncementCheck {
+/// An `IPAddressPool`.
+#[derive(Debug)]
+pub(super) struct AddressPool {
+    pub(super) name: String,
+    pub(super) ranges: Vec<Range>,
+    pub(super) is_auto_assigned: bool,
+    /// MetalLB assigns no address that ends in `.0` or `.255`.
+    pub(super) avoids_buggy_addresses: bool,
+    pub(super) allocation: Option<ServiceAllocation>,
+}
+
+/// The `spec.serviceAllocation` of an `IPAddressPool`. Only MetalLB's allocator enforces it; the speakers ignore it.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct ServiceAllocation {
+    /// MetalLB tries the lowest number first, and 0 last.
+    pub(super) priority: i64,
+    pub(super) namespaces: BTreeSet<String>,
+    pub(super) namespace_selectors: Vec<Value>,
+    pub(super) service_selectors: Vec<Value>,
+}
+
+impl MetalLb {
+    /// Lists the pools again if the last list is old.
     pub(super) async fn update(&mut self, kubernetes: &KubernetesClient, served: &[&Service]) {
-        let assigned = || served.iter().filter(|it| !it.addresses.is_empty());
-        if assigned().all(|it| self.announced.contains(&it.addresses)) {
-            self.warnings.clear();
-            return;
-        }
         if self
             .listed_at
-            .is_some_and(|at| at.elapsed() < LIST_INTERVAL_MIN)
+            .is_some_and(|at| at.elapsed() < LIST_INTERVAL)
         {
             return;
         }
         let listed = list_pools(kubernetes).await;
-        *self = Self {
-            problem: listed.as_ref().err().map(|error| format!("{error:#}")),
-            listed_at: Some(Instant::now()),
-            ..Self::default()
+        self.listed_at = Some(Instant::now());
+        self.problem = listed.as_ref().err().map(|error| format!("{error:#}"));
+        let Ok(pools) = listed else { return };
+        let is_unannounced = |addresses: &[IpAddr]| {
+            !addresses.is_empty()
+                && pools
+                    .as_ref()
+                    .is_some_and(|pools| !pools.iter().any(|it| it.has_all(addresses)))
         };
-        let pools = listed.unwrap_or_default();
-        for service in assigned() {
-            if pools
-                .as_ref()
-                .is_none_or(|pools| pools.iter().any(|it| has_all(it, &service.addresses)))
-            {
-                self.announced.insert(service.addresses.clone());
-            } else {
-                let addresses = format_addresses(&service.addresses);
-                self.warnings.insert(Warning {
-                    object: service.id.clone(),
-                    message: format!("MetalLB announces nothing for this Service until one IPAddressPool has {addresses}"),
-                });
-            }
-        }
+        let unannounced = served.iter().filter(|it| is_unannounced(&it.addresses));
+        self.unannounced = unannounced
+            .map(|service| Warning {
+                object: service.id.clone(),
+                message: format!(
+                    "MetalLB announces nothing for this Service until one IPAddressPool has {}",
+                    format_addresses(&service.addresses)
+                ),
+            })
+            .collect();
+        self.pools = pools;
     }
 }
 
-/// The ranges of each pool. `None` if the cluster has no MetalLB.
-async fn list_pools(kubernetes: &KubernetesClient) -> Result<Option<Vec<Vec<Range>>>> {
+impl AddressPool {
+    pub(super) fn new(name: String, spec: &Value) -> Result<Self> {
+        let allocation = Option::deserialize(&spec["serviceAllocation"]).with_context(|| {
+            format!("cannot read the serviceAllocation of the IPAddressPool {name}")
+        })?;
+        Ok(Self {
+            name,
+            ranges: parse_ranges(&spec["addresses"]),
+            is_auto_assigned: spec["autoAssign"] != false,
+            avoids_buggy_addresses: spec["avoidBuggyIPs"] == true,
+            allocation,
+        })
+    }
+
+    fn has_all(&self, addresses: &[IpAddr]) -> bool {
+        addresses.iter().all(|address| {
+            let single = Range::single(*address);
+            self.ranges.iter().any(|it| it.overlaps(single))
+        })
+    }
+}
+
+/// Returns `None` if the cluster has no MetalLB.
+async fn list_pools(kubernetes: &KubernetesClient) -> Result<Option<Vec<AddressPool>>> {
     let kind = GroupVersionKind::gvk("metallb.io", "v1beta1", "IPAddressPool");
     let listed = kubernetes
         .list_custom(&kind)
         .await
         .context("cannot list the IPAddressPools of MetalLB")?;
-    Ok(listed.map(|pools| {
-        pools
+    let pools = listed.map(|objects| {
+        objects
             .iter()
-            .map(|it| parse_ranges(&it.data["spec"]["addresses"]))
+            .map(|it| AddressPool::new(it.name_any(), &it.data["spec"]))
             .collect()
-    }))
+    });
+    pools.transpose()
 }
 
 fn parse_ranges(texts: &Value) -> Vec<Range> {
@@ -91,12 +136,4 @@ fn parse_ranges(texts: &Value) -> Vec<Range> {
         None => parse_cidr(text).map(Range::from),
     });
     ranges.collect()
-}
-
-fn has_all(ranges: &[Range], addresses: &[IpAddr]) -> bool {
-    addresses.iter().all(|address| {
-        ranges
-            .iter()
-            .any(|it| (it.first..=it.last).contains(address))
-    })
 }

@@ -12,6 +12,9 @@ const RECORDED: &str = "ipam_load_balancer_recorded";
 const CONFLICTS: &str = "ipam_load_balancer_conflicts";
 const WAITING: &str = "ipam_load_balancer_waiting_services";
 const REFUSED: &str = "ipam_load_balancer_refused_services";
+const PENDING_CHANGES: &str = "ipam_load_balancer_pending_changes";
+const MISSING_RESTRICTIONS: &str = "ipam_load_balancer_missing_restrictions";
+const FOREIGN_CHANGES: &str = "ipam_load_balancer_foreign_changes_total";
 const ASSIGNMENTS: &str = "ipam_load_balancer_assignments_total";
 const RELEASES: &str = "ipam_load_balancer_releases_total";
 
@@ -27,10 +30,22 @@ pub(super) const CATALOG: MetricCatalog = MetricCatalog {
             "Services with an address that ipamd cannot hold for them, and other users of this controller's name.",
         ),
         (WAITING, "Services without an address."),
+        (
+            PENDING_CHANGES,
+            "In record-only mode, Services whose addresses would change at the switch-over.",
+        ),
+        (
+            MISSING_RESTRICTIONS,
+            "Limits in the `serviceAllocation` of MetalLB's pools that `loadBalancers.namespaces` lacks.",
+        ),
     ],
     labeled_gauges: &[(REFUSED, "Services whose request is refused, by reason.")],
     counters: &[
         (ASSIGNMENTS, "Changes of a Service's addresses."),
+        (
+            FOREIGN_CHANGES,
+            "Times that another allocator has written or erased a Service's addresses, except in record-only mode.",
+        ),
         (RELEASES, "Addresses that were released."),
     ],
 };
@@ -41,6 +56,8 @@ pub(super) struct Totals {
     pub(super) recorded: usize,
     pub(super) conflicts: usize,
     pub(super) waiting: usize,
+    pub(super) pending_changes: usize,
+    pub(super) missing_restrictions: usize,
     /// In the order of [`Reason::ALL`].
     pub(super) refused: [usize; Reason::ALL.len()],
 }
@@ -53,6 +70,10 @@ pub(super) fn count_assignment() {
     counter!(ASSIGNMENTS).increment(1);
 }
 
+pub(super) fn count_foreign_change() {
+    counter!(FOREIGN_CHANGES).increment(1);
+}
+
 pub(super) fn count_release() {
     counter!(RELEASES).increment(1);
 }
@@ -63,6 +84,8 @@ impl Totals {
             (RECORDED, self.recorded),
             (CONFLICTS, self.conflicts),
             (WAITING, self.waiting),
+            (PENDING_CHANGES, self.pending_changes),
+            (MISSING_RESTRICTIONS, self.missing_restrictions),
         ] {
             gauge!(name).set(gauge_value(count));
         }
@@ -78,12 +101,23 @@ impl fmt::Display for Totals {
             recorded,
             conflicts,
             waiting,
+            pending_changes,
+            missing_restrictions,
             refused,
         } = self;
         let refused: usize = refused.iter().sum();
         write!(
             f,
             "addresses recorded: {recorded}, conflicts: {conflicts}, refused: {refused}, Services without an address: {waiting}"
-        )
+        )?;
+        for (what, count) in [
+            ("pending changes", pending_changes),
+            ("missing restrictions", missing_restrictions),
+        ] {
+            if *count > 0 {
+                write!(f, ", {what}: {count}")?;
+            }
+        }
+        Ok(())
     }
 }

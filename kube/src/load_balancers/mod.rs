@@ -8,6 +8,8 @@
 //! 2. A claim is in use if any Service has its address. Its owner decides only who may newly get that address.
 //! 3. Replicas decide in the order of the Services' versions, and change one member of a group in a round. So two of them decide
 //!    alike, even if one has seen more.
+//! 4. No Service newly gets an address that its namespace may not use. An address that it has already stays.
+//! 5. Record-only mode reports every change that a switch-over would make, because [`switch_over`] runs the same decision.
 //!
 //! [`request`] and [`service`] read a Service. [`comparison`] and [`decision`] do no I/O. [`recording`] and [`assignment`] write.
 
@@ -16,14 +18,18 @@ mod comparison;
 mod decision;
 mod metallb;
 mod metrics;
+mod other_allocators;
+mod policy;
 mod pools;
 mod reconciler;
 mod recording;
 mod records;
 mod refusal;
 mod request;
+mod restrictions;
 mod service;
 mod status;
+mod switch_over;
 #[cfg(test)]
 mod tests;
 
@@ -37,6 +43,7 @@ use ipam_types::name::Name;
 use tokio::time::{sleep, timeout};
 
 use self::comparison::Settings;
+use self::policy::{Namespaces, Policy, parse_pool_namespaces};
 use self::reconciler::Reconciler;
 use self::status::Status;
 use crate::heartbeat::HeartbeatFlags;
@@ -55,16 +62,23 @@ pub(crate) struct LoadBalancerArguments {
     /// The name under which the pools list this controller, such as east-lb. No other controller or host of the tenant may have it
     #[arg(long, value_name = "NAME", value_parser = ipamd::parse_name)]
     cluster: Name,
-    /// The pools of the Services' addresses. The first of each family is the default
+    /// The pools of the Services' addresses
     #[arg(long, value_name = "NAME", required = true, value_delimiter = ',', value_parser = ipamd::parse_name)]
     pools: Vec<Name>,
+    /// Limit a pool to these namespaces, such as public=ingress,edge. Repeat it for each pool. POOL=* allows all
+    #[arg(long, value_name = "POOL=NAMESPACES", value_parser = parse_pool_namespaces)]
+    namespaces: Vec<(Name, Namespaces)>,
+    /// The pools for a Service that asks for none: the first that serves its namespace and is not full [default: of each family,
+    /// only the first of --pools that serves its namespace]
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = ipamd::parse_name)]
+    auto_assign: Vec<Name>,
     /// Serve the Services of this class [default: those without a class]
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     load_balancer_class: Option<String>,
     /// Let Services ask for DNS names in this domain
     #[arg(long, value_name = "DOMAIN", value_parser = parse_dns_suffix)]
     dns_suffix: Option<String>,
-    /// Record the addresses that Services have and report conflicts, but change no Service
+    /// Record the addresses that Services have and report what a switch-over would change, but change no Service
     #[arg(long)]
     record_only: bool,
     /// How long an address must stay unused before it is released
@@ -88,6 +102,11 @@ pub(crate) struct LoadBalancerArguments {
 pub(crate) async fn run_load_balancer_controller(arguments: &LoadBalancerArguments) -> Result<()> {
     let settings = Settings {
         pools: arguments.pools.clone(),
+        policy: Policy::new(
+            &arguments.pools,
+            &arguments.namespaces,
+            &arguments.auto_assign,
+        )?,
         class: arguments.load_balancer_class.clone(),
         dns_suffix: arguments.dns_suffix.clone(),
         is_record_only: arguments.record_only,

@@ -1,79 +1,191 @@
-//! The pools of `--pools`, as far as a Service is concerned.
+//! The pools of `--pools`, as far as a Service is concerned: which contain an address, and which a namespace may use.
+//!
+//! An `IPAddressPool` of MetalLB has both families, so the pools `NAME` and `NAME-6` are twins: the name `NAME` stands for both.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use api::views::Pool;
+use ipam_types::command::Range;
 use ipam_types::name::Name;
 use ipam_types::prefix::{Family, Prefix};
 
+use super::policy::{Namespaces, Policy};
 use super::refusal::{Reason, Refusal};
 use crate::reconcile::pools::lifecycle_problem;
 
-/// In the order of the flag.
-#[derive(Debug, Default)]
-pub(super) struct ServicePools(pub(super) Vec<ServicePool>);
+#[derive(Debug, Clone, Default)]
+pub(super) struct ServicePools {
+    /// In the order of `--pools`.
+    pub(super) all: Vec<ServicePool>,
+    /// The indexes of the pools of `--auto-assign` and their IPv6 twins, in the order of that flag.
+    auto_assign: Vec<usize>,
+    /// Whether the two addresses of a Service must come from twins. Without a policy, each family has its own default, as in 0.6.0.
+    keeps_twins_together: bool,
+}
 
-#[derive(Debug)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct ServicePool {
     pub(super) name: String,
-    /// Empty if it does not exist.
+    /// Empty if the pool does not exist.
     pub(super) cidrs: Vec<Prefix>,
+    /// The CIDRs without the exclusions and the unusable ends of subnets.
+    pub(super) assignable: Vec<Range>,
     pub(super) space: Option<Name>,
-    /// Why it gives no Service a new address.
+    /// The pools that serve a claim under this name: the pool itself, or the targets of an alias.
+    pub(super) targets: Vec<Name>,
+    /// The entry of `--namespaces` for this pool, or else for its IPv4 twin.
+    pub(super) namespaces: Option<Namespaces>,
+    /// Why the pool gives no Service a new address.
     pub(super) obstacle: Option<Refusal>,
 }
 
 impl ServicePools {
-    pub(super) fn new(names: &[Name], found: &[Pool]) -> Self {
-        let pools = names.iter().map(|name| {
-            let pool = found.iter().find(|it| it.name == *name);
-            let problem = pool.map_or_else(
-                || Some("does not exist".to_owned()),
-                |it| pool_problem(it, found),
-            );
-            let unfit =
-                problem.map(|it| Reason::AssignmentFailed.because(format!("pool {name} {it}")));
-            let closed = pool
-                .filter(|it| it.is_closed())
-                .map(|_| Refusal::pool_closed(name.as_str()));
-            ServicePool {
-                name: name.to_string(),
-                cidrs: pool.into_iter().flat_map(Pool::allocated_cidrs).collect(),
-                space: pool.map(|it| it.status.space.clone()),
-                obstacle: unfit.or(closed),
-            }
-        });
-        Self(pools.collect())
+    pub(super) fn new(names: &[Name], found: &[Pool], policy: &Policy) -> Self {
+        let pools = names.iter().map(|name| ServicePool::new(name, found));
+        Self::with_policy(pools.collect(), policy)
     }
 
-    /// The innermost one.
+    pub(super) fn with_policy(mut all: Vec<ServicePool>, policy: &Policy) -> Self {
+        for pool in &mut all {
+            let entry = |name: &str| policy.namespaces.get(name).cloned();
+            pool.namespaces = entry(&pool.name).or_else(|| entry(pool.twin_name()?));
+        }
+        let mut auto_assign = Vec::new();
+        for name in &policy.auto_assign {
+            for (index, pool) in all.iter().enumerate() {
+                let is_named = pool.name == *name || pool.twin_name() == Some(name);
+                if is_named && !auto_assign.contains(&index) {
+                    auto_assign.push(index);
+                }
+            }
+        }
+        Self {
+            all,
+            auto_assign,
+            keeps_twins_together: !policy.namespaces.is_empty() || !policy.auto_assign.is_empty(),
+        }
+    }
+
+    /// The pools as they will be after the switch-over, whose last step opens them.
+    pub(super) fn opened(mut self) -> Self {
+        for pool in &mut self.all {
+            pool.obstacle.take_if(|it| it.reason == Reason::PoolClosed);
+        }
+        self
+    }
+
+    pub(super) fn named(&self, name: &str) -> Option<&ServicePool> {
+        self.all.iter().find(|pool| pool.name == name)
+    }
+
+    /// The innermost pool that contains the address.
     pub(super) fn containing(&self, address: IpAddr) -> Option<&ServicePool> {
         let cidrs = self
-            .0
+            .all
             .iter()
             .flat_map(|pool| pool.cidrs.iter().map(move |cidr| (pool, cidr)));
         let around = cidrs.filter(|(_, cidr)| cidr.contains_address(address));
         Some(around.max_by_key(|(_, cidr)| cidr.length())?.0)
     }
 
-    /// A missing pool may be of either family, and the next one must not take its place.
-    pub(super) fn default_of(&self, family: Family) -> Option<&ServicePool> {
-        self.0
-            .iter()
-            .find(|pool| pool.family().is_none_or(|it| it == family))
+    /// Checks that every pool with this address serves the namespace, so that neither an alias nor a parent bypasses a limit.
+    pub(super) fn check_address(&self, namespace: &str, address: IpAddr) -> Result<(), Refusal> {
+        let mut around = self.all.iter().filter(|it| it.contains(address));
+        match around.find(|it| !it.serves(namespace)) {
+            None => Ok(()),
+            Some(pool) => Err(Reason::InvalidRequest.because(format!(
+                "{address} is in pool {}, which does not serve the namespace {namespace} (loadBalancers.namespaces)",
+                pool.name
+            ))),
+        }
     }
 
-    /// The pool of a family among those that a Service names. A pool of MetalLB has both families, so `NAME` also stands for `NAME-6`.
+    /// Checks that the namespace may use whichever address ipamd chooses for a claim from the pool.
+    pub(super) fn check_pool(&self, namespace: &str, pool: &ServicePool) -> Result<(), Refusal> {
+        let mut limited = self.all.iter().filter(|it| !it.serves(namespace));
+        let subject = if pool.serves(namespace) {
+            let Some(other) = limited.find(|it| pool.may_assign_from(it)) else {
+                return Ok(());
+            };
+            format!(
+                "pool {} has addresses of pool {}, which",
+                pool.name, other.name
+            )
+        } else {
+            format!("pool {}", pool.name)
+        };
+        Err(Reason::InvalidRequest.because(format!(
+            "{subject} does not serve the namespace {namespace} (loadBalancers.namespaces)"
+        )))
+    }
+
+    /// The pools that a Service tries in turn if it asks for none. `beside` is the pool of its other family.
+    ///
+    /// A missing pool counts for both families, because the next pool must not take its place.
+    pub(super) fn automatic(
+        &self,
+        namespace: &str,
+        family: Family,
+        beside: Option<&ServicePool>,
+    ) -> Vec<&ServicePool> {
+        let fits = |pool: &&ServicePool| {
+            pool.family().is_none_or(|it| it == family)
+                && self.check_pool(namespace, pool).is_ok()
+                && beside.is_none_or(|it| self.go_together(it, pool))
+        };
+        if let Some(twin) = beside.and_then(|it| self.required_twin(it)) {
+            Vec::from_iter(Some(twin).filter(fits))
+        } else if self.auto_assign.is_empty() {
+            Vec::from_iter(self.all.iter().find(fits))
+        } else {
+            self.auto_assigned().filter(fits).collect()
+        }
+    }
+
+    /// Whether a Service with an address of `first` may get its other family from `second` without asking for that.
+    /// MetalLB announces neither address if they lie in different `IPAddressPools`.
+    pub(super) fn go_together(&self, first: &ServicePool, second: &ServicePool) -> bool {
+        match self.required_twin(first) {
+            Some(twin) => twin.name == second.name,
+            None => !self.auto_assigned().any(|it| it.is_twin_of(second)),
+        }
+    }
+
+    /// The pool `NAME`, if this is the pool `NAME-6`.
+    pub(super) fn ipv4_twin(&self, pool: &ServicePool) -> Option<&ServicePool> {
+        self.named(pool.twin_name()?)
+    }
+
+    /// Why [`Self::automatic`] has found no pool.
+    pub(super) fn no_automatic_pool(
+        &self,
+        namespace: &str,
+        family: Family,
+        beside: Option<&ServicePool>,
+    ) -> Refusal {
+        let message = if self.all.iter().all(|it| it.family() != Some(family)) {
+            format!("none of {} is {family:?}", self.describe())
+        } else {
+            let beside = beside.map(|it| format!(" that goes with pool {}", it.name));
+            format!(
+                "the namespace {namespace} has no default {family:?} pool{}. Name one in ipamd/pool, or change \
+                 loadBalancers.autoAssign or loadBalancers.namespaces",
+                beside.unwrap_or_default()
+            )
+        };
+        Reason::InvalidRequest.because(message)
+    }
+
+    /// The pool of a family among those that a Service names, or their twins.
     pub(super) fn requested(
         &self,
         names: &BTreeSet<String>,
         family: Family,
     ) -> Result<Option<&ServicePool>, Refusal> {
-        let find = |name: &str| self.0.iter().find(|pool| pool.name == name);
         let mut found: Option<&ServicePool> = None;
         for name in names {
-            let pool = find(name).ok_or_else(|| {
+            let pool = self.named(name).ok_or_else(|| {
                 Reason::InvalidRequest.because(format!(
                     "the pool {name:?} is not among {}",
                     self.describe()
@@ -89,19 +201,56 @@ impl ServicePools {
                 return Err(Reason::InvalidRequest.because(message));
             }
         }
-        let twins = names.iter().filter_map(|name| find(&format!("{name}-6")));
+        let twins = names
+            .iter()
+            .filter_map(|name| self.named(&format!("{name}-6")));
         let mut twins =
             twins.filter(|pool| family == Family::IPv6 && pool.family() != Some(Family::IPv4));
         Ok(found.or_else(|| twins.next()))
     }
 
     pub(super) fn describe(&self) -> String {
-        let names: Vec<&str> = self.0.iter().map(|it| it.name.as_str()).collect();
+        let names: Vec<&str> = self.all.iter().map(|it| it.name.as_str()).collect();
         format!("the controller's pools ({})", names.join(", "))
+    }
+
+    fn auto_assigned(&self) -> impl Iterator<Item = &ServicePool> {
+        self.auto_assign.iter().map(|index| &self.all[*index])
+    }
+
+    fn required_twin(&self, pool: &ServicePool) -> Option<&ServicePool> {
+        let twin = self.all.iter().find(|it| it.is_twin_of(pool));
+        twin.filter(|_| self.keeps_twins_together)
     }
 }
 
 impl ServicePool {
+    fn new(name: &Name, found: &[Pool]) -> Self {
+        let unfit = |problem| Reason::AssignmentFailed.because(format!("pool {name} {problem}"));
+        let Some(pool) = found.iter().find(|it| it.name == *name) else {
+            return Self {
+                name: name.to_string(),
+                obstacle: Some(unfit("does not exist".to_owned())),
+                ..Self::default()
+            };
+        };
+        let closed = pool
+            .is_closed()
+            .then(|| Refusal::pool_closed(name.as_str()));
+        Self {
+            name: name.to_string(),
+            cidrs: pool.allocated_cidrs().collect(),
+            assignable: assignable_ranges(pool),
+            space: Some(pool.status.space.clone()),
+            targets: match &pool.status.alias_of[..] {
+                [] => vec![name.clone()],
+                targets => targets.to_vec(),
+            },
+            namespaces: None,
+            obstacle: pool_problem(pool, found).map(unfit).or(closed),
+        }
+    }
+
     pub(super) fn contains(&self, address: IpAddr) -> bool {
         self.cidrs.iter().any(|cidr| cidr.contains_address(address))
     }
@@ -110,8 +259,36 @@ impl ServicePool {
         self.obstacle.clone().map_or(Ok(self), Err)
     }
 
-    fn family(&self) -> Option<Family> {
+    pub(super) fn family(&self) -> Option<Family> {
         Some(self.cidrs.first()?.family())
+    }
+
+    fn serves(&self, namespace: &str) -> bool {
+        self.namespaces
+            .as_ref()
+            .is_none_or(|it| it.contains(namespace))
+    }
+
+    /// Whether a claim from this pool can get an address of the other pool. A parent never assigns its child's addresses.
+    fn may_assign_from(&self, other: &Self) -> bool {
+        let is_same_pool = self.targets.iter().any(|it| other.targets.contains(it));
+        self.cidrs.iter().any(|own| {
+            let mut common = other.cidrs.iter().filter(|it| it.overlaps(*own));
+            common.any(|theirs| is_same_pool || theirs.contains(*own))
+        })
+    }
+
+    /// Returns `NAME` if this is an IPv6 pool called `NAME-6`.
+    fn twin_name(&self) -> Option<&str> {
+        let name = self.name.strip_suffix("-6");
+        name.filter(|_| self.family() != Some(Family::IPv4))
+    }
+
+    fn is_twin_of(&self, other: &Self) -> bool {
+        let is_pair = |four: &Self, six: &Self| {
+            six.twin_name() == Some(&four.name) && four.family() != Some(Family::IPv6)
+        };
+        is_pair(self, other) || is_pair(other, self)
     }
 }
 
@@ -126,6 +303,20 @@ pub(super) fn unusable_address_warning(pool: &Pool) -> Option<String> {
         "pool {name} has neither a gateway nor usableOnly, so a Service can get its network or broadcast address. \
          Run `ipamctl pool edit {name} --usable-only true`, or `--all-addresses true` if they are usable"
     ))
+}
+
+fn assignable_ranges(pool: &Pool) -> Vec<Range> {
+    let excluded = pool
+        .exclude
+        .iter()
+        .filter_map(|it| api::address_range(&it.addresses));
+    let ranges = pool.status.cidrs.iter().flat_map(|it| {
+        let has_ends = pool.all_addresses || (!pool.usable_only && it.gateway.is_none());
+        let ends = [it.subnet.0.first(), it.subnet.0.last()].map(Range::single);
+        let ends = ends.into_iter().filter(|_| !has_ends);
+        Range::from(it.cidr.0).without(excluded.clone().chain(ends))
+    });
+    ranges.collect()
 }
 
 fn pool_problem(pool: &Pool, all: &[Pool]) -> Option<String> {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Duration;
 
 use anyhow::Result;
 use api::problem::Code;
@@ -16,6 +17,7 @@ use super::recording::{Correction, Recorder, release_claims};
 use super::records::{Claims, claim_request, describe_other_cluster};
 use super::refusal::{Reason, Refusal};
 use super::service::{Holder, Service, ServiceId};
+use super::switch_over::Forecast;
 use crate::differences::DifferenceTracker;
 use crate::kubernetes::{KubernetesClient, Objects, Watched};
 use crate::reconcile::RETRY_INTERVAL;
@@ -25,6 +27,8 @@ use crate::reconcile::requests::ClusterClient;
 
 /// No Service has this name.
 const PROBE_HOLDER: &str = "PROBE/PROBE";
+/// In record-only mode, how long the other allocator may take to serve a new Service before the controller warns about it.
+const OTHER_ALLOCATOR_DELAY: Duration = Duration::from_secs(3);
 
 /// The memory between rounds. It only saves requests and counts the time: a new one is always correct.
 pub(super) struct Reconciler<'a> {
@@ -39,6 +43,8 @@ pub(super) struct Reconciler<'a> {
     assigner: Assigner,
     /// By generation.
     unused: DifferenceTracker<u64>,
+    /// In record-only mode, the Services without an address.
+    unserved: DifferenceTracker<ServiceId>,
     retry_at: Instant,
     /// Releases need a list of all Services, during which new ones wait.
     release_at: Instant,
@@ -48,12 +54,15 @@ pub(super) struct Reconciler<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) services: Objects<Service>,
+    pub(super) pools: ServicePools,
     pub(super) recorded_count: usize,
     /// The Services with an address that ipamd cannot hold for them.
     pub(super) conflicts: BTreeMap<ServiceId, Refusal>,
     /// Conflicts that concern no single Service.
     pub(super) cluster_conflicts: BTreeSet<String>,
     pub(super) refusals: BTreeMap<ServiceId, Refusal>,
+    /// In record-only mode, the Services whose addresses would change at the switch-over, each with a message.
+    pub(super) pending_changes: BTreeMap<ServiceId, String>,
     /// By Service and the reason of the event.
     pub(super) irregularities: BTreeMap<(ServiceId, &'static str), String>,
     /// Each stops the assignments from a pool.
@@ -75,6 +84,7 @@ impl<'a> Reconciler<'a> {
             recorder: Recorder::default(),
             assigner: Assigner::default(),
             unused: DifferenceTracker::new(settings.grace),
+            unserved: DifferenceTracker::new(OTHER_ALLOCATOR_DELAY),
             retry_at: Instant::now(),
             release_at: Instant::now(),
         }
@@ -91,7 +101,7 @@ impl<'a> Reconciler<'a> {
         let seen = watched.current().await?;
         let is_retry = started >= self.retry_at;
         let (records, mut claims, change) = self.read_records(ipamd, is_retry).await?;
-        let pools = ServicePools::new(&self.settings.pools, &records.found);
+        let pools = self.service_pools(&records);
         let mut view = Comparison::new(self.settings, cluster, &pools, &seen);
         let mut corrections = self.recorder.corrections(&view, &claims);
         let due = self.due_generations(&view, &claims);
@@ -135,8 +145,10 @@ impl<'a> Reconciler<'a> {
 
         let decider = Decider::new(&view, &claims);
         let progress = if self.settings.is_record_only {
+            let forecast = self.forecast(&decider);
+            findings.pending_changes = forecast.changes;
             Progress {
-                refusals: foreseen_refusals(&decider),
+                refusals: forecast.refusals,
                 ..Progress::default()
             }
         } else {
@@ -195,6 +207,37 @@ impl<'a> Reconciler<'a> {
         Ok((records, claims, change))
     }
 
+    fn service_pools(&self, records: &PoolRecords) -> ServicePools {
+        let settings = self.settings;
+        let pools = ServicePools::new(&settings.pools, &records.found, &settings.policy);
+        if settings.is_record_only {
+            pools.opened()
+        } else {
+            pools
+        }
+    }
+
+    /// What a switch-over would do, apart from serving the new Services that the other allocator is about to serve.
+    fn forecast(&mut self, decider: &Decider<'_>) -> Forecast {
+        let unserved = decider
+            .view
+            .services
+            .values()
+            .filter(|it| it.addresses.is_empty());
+        let unserved: Vec<ServiceId> = unserved.map(|it| it.id.clone()).collect();
+        let lasting = self
+            .unserved
+            .persistent_differences(unserved.clone(), Instant::now());
+        let mut forecast = Forecast::new(decider);
+        for id in unserved
+            .iter()
+            .filter(|it| lasting.binary_search(it).is_err())
+        {
+            forecast.changes.remove(id);
+        }
+        forecast
+    }
+
     async fn list(&mut self, watched: &Watched<Service>) -> Result<Objects<Service>> {
         let started = Instant::now();
         let listed = watched.listed().await?;
@@ -221,11 +264,16 @@ impl<'a> Reconciler<'a> {
 
     /// What is known once the addresses are recorded.
     fn findings(&self, view: &Comparison<'_>, claims: &Claims) -> Findings {
-        let obstacles = view.pools.0.iter().filter_map(|pool| pool.obstacle.clone());
+        let obstacles = view
+            .pools
+            .all
+            .iter()
+            .filter_map(|pool| pool.obstacle.clone());
         let unfit = obstacles
             .filter(|it| it.reason != Reason::PoolClosed)
             .map(|it| it.message);
         let mut findings = Findings {
+            pools: view.pools.clone(),
             cluster_conflicts: cluster_conflicts(view.cluster, claims),
             problems: unfit.chain(self.setup_problems.iter().cloned()).collect(),
             ..Findings::default()
@@ -247,10 +295,12 @@ impl<'a> Reconciler<'a> {
                         .conflicts
                         .entry(user.id.clone())
                         .or_insert(conflict);
-                } else if let Some((reason, message)) = view.irregularity(claims, user, address) {
-                    findings
-                        .irregularities
-                        .insert((user.id.clone(), reason), message);
+                } else {
+                    for (reason, message) in view.irregularities(claims, user, address) {
+                        findings
+                            .irregularities
+                            .insert((user.id.clone(), reason), message);
+                    }
                 }
             }
         }
@@ -282,23 +332,6 @@ async fn probe_pools(ipamd: ClusterClient<'_>, records: &PoolRecords) -> Result<
         }));
     }
     Ok(problems)
-}
-
-/// In record-only mode: the requests that will be refused after the switch-over.
-fn foreseen_refusals(decider: &Decider<'_>) -> BTreeMap<ServiceId, Refusal> {
-    let served = decider
-        .view
-        .services
-        .values()
-        .filter(|it| decider.view.settings.serves(it));
-    let refusals = served.filter_map(|service| {
-        let refusal = decider
-            .decide(service)
-            .err()
-            .or_else(|| decider.granted(service, service.addresses.clone()).refusal)?;
-        (refusal.reason == Reason::InvalidRequest).then(|| (service.id.clone(), refusal))
-    });
-    refusals.collect()
 }
 
 fn cluster_conflicts(cluster: &Cluster, claims: &Claims) -> BTreeSet<String> {

@@ -13,7 +13,7 @@ use ipam_types::prefix::{Family, Prefix};
 
 use super::refusal::Refusal;
 use super::service::{Holder, Service};
-use crate::reconcile::cluster::{Cluster, fit_name};
+use crate::reconcile::cluster::{Cluster, fit_name, name_other_cluster};
 use crate::reconcile::requests::ClusterClient;
 
 /// The Services of several namespaces to which another allocator gave the address, also those that are deleted now.
@@ -178,7 +178,8 @@ pub(super) async fn send_claims(
 pub(super) fn describe_other_cluster(cluster: &Cluster, other_id: &str) -> String {
     let Cluster { name, id } = cluster;
     format!(
-        "another cluster with the ID {other_id} has claims under the name {name}. If it is gone, run \
-         `ipamctl owner handover {name} --from-id {other_id} --to-id {id}`"
+        "{} has claims under the name {name}. If both are running, rename one. If it is gone, run \
+         `ipamctl owner handover {name} --from-id {other_id} --to-id {id}`",
+        name_other_cluster(other_id)
     )
 }

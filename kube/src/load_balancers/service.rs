@@ -27,7 +27,7 @@ pub(super) struct ServiceId {
 }
 
 /// A Service, or the Services with one sharing key: `NAMESPACE/SERVICE` or `NAMESPACE/_KEY`. No Service's name has an underscore.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Holder(pub(super) String);
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -55,12 +55,21 @@ pub(super) struct Spec {
     pub(super) class: Option<String>,
     /// The primary one first.
     pub(super) families: Vec<Family>,
-    pub(super) prefers_dual_stack: bool,
+    pub(super) family_policy: FamilyPolicy,
     pub(super) request: Request,
     pub(super) external_ips: Vec<IpAddr>,
     ports: BTreeSet<(i32, String)>,
     has_local_traffic_policy: bool,
     selector: BTreeMap<String, String>,
+}
+
+/// A Service's `spec.ipFamilyPolicy`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum FamilyPolicy {
+    #[default]
+    SingleStack,
+    PreferDualStack,
+    RequireDualStack,
 }
 
 /// The addresses of a Service, with the request that it had when it got them.
@@ -72,6 +81,12 @@ pub(super) struct Applied {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unheld: Vec<IpAddr>,
     pub(super) request: Placement,
+    /// The policy that the Service had when another allocator gave it only one of its two families.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) incomplete_under: Option<FamilyPolicy>,
+    /// The group that the Service has left, for as long as members of that group have the same address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) former_holder: Option<Holder>,
 }
 
 /// The controller's part of a status. The default is that of a Service which is no load balancer.
@@ -135,11 +150,44 @@ impl Summary for Service {
 impl Service {
     /// The request that its addresses are for. Those from another allocator count as the answer to the current one.
     pub(super) fn applied_request(&self) -> &Placement {
-        let own = self
-            .written
-            .as_ref()
-            .filter(|it| it.addresses == self.addresses);
-        own.map_or(&self.spec.request.placement, |it| &it.request)
+        self.applied()
+            .map_or(&self.spec.request.placement, |it| &it.request)
+    }
+
+    /// See [`Applied::incomplete_under`].
+    pub(super) fn incomplete_under(&self) -> Option<FamilyPolicy> {
+        if let Some(applied) = self.applied() {
+            return applied.incomplete_under;
+        }
+        let families = &self.spec.families;
+        let present_count = families.iter().filter(|it| self.has_family(**it)).count();
+        (1..families.len())
+            .contains(&present_count)
+            .then_some(self.spec.family_policy)
+    }
+
+    /// Whether the Service lacks a family, and has not been edited since another allocator left it so. It then gains no address:
+    /// MetalLB would stop announcing its first address if no `IPAddressPool` had both.
+    pub(super) fn stays_incomplete(&self) -> bool {
+        self.incomplete_under() == Some(self.spec.family_policy)
+            && *self.applied_request() == self.spec.request.placement
+            && self.spec.families.iter().any(|it| self.has_family(*it))
+    }
+
+    /// See [`Applied::former_holder`].
+    pub(super) fn former_holder(&self) -> Option<&Holder> {
+        self.applied()?.former_holder.as_ref()
+    }
+
+    /// The holder of the Service's addresses, and the former holder if it has one.
+    pub(super) fn holders(&self) -> impl Iterator<Item = &Holder> + Clone {
+        [&self.holder].into_iter().chain(self.former_holder())
+    }
+
+    /// What the controller has written about the Service's current addresses. `None` if they are from another allocator.
+    fn applied(&self) -> Option<&Applied> {
+        let written = self.written.as_ref();
+        written.filter(|it| it.addresses == self.addresses)
     }
 
     /// Whether the controller has written other addresses than it has.
@@ -160,6 +208,10 @@ impl Service {
             .iter()
             .copied()
             .filter(move |it| Family::of(*it) == family)
+    }
+
+    pub(super) fn has_family(&self, family: Family) -> bool {
+        self.addresses_of(family).next().is_some()
     }
 
     pub(super) fn common_port(&self, other: &Self) -> Option<String> {
@@ -184,6 +236,18 @@ impl Service {
             dns_names
                 .filter(|(one, other)| one != other)
                 .map(|_| "their DNS names differ".to_owned())
+        }
+    }
+
+    /// Why announcers may mishandle an address that the two Services share, although the controller allows the sharing.
+    pub(super) fn sharing_risk(&self, other: &Self) -> Option<&'static str> {
+        let (own, theirs) = (&self.spec, &other.spec);
+        if own.has_local_traffic_policy != theirs.has_local_traffic_policy {
+            Some("only one of them has externalTrafficPolicy Local")
+        } else if own.has_local_traffic_policy && own.selector.is_empty() {
+            Some("externalTrafficPolicy Local without a selector does not ensure equal endpoints")
+        } else {
+            None
         }
     }
 
@@ -272,7 +336,11 @@ impl Spec {
             is_load_balancer: spec.type_.as_deref() == Some("LoadBalancer"),
             class: spec.load_balancer_class,
             families: spec.ip_families.iter().flatten().map(family).collect(),
-            prefers_dual_stack: spec.ip_family_policy.as_deref() == Some("PreferDualStack"),
+            family_policy: match spec.ip_family_policy.as_deref() {
+                Some("PreferDualStack") => FamilyPolicy::PreferDualStack,
+                Some("RequireDualStack") => FamilyPolicy::RequireDualStack,
+                _ => FamilyPolicy::SingleStack,
+            },
             request: Request::parse(annotations, spec.load_balancer_ip.as_deref()),
             external_ips: spec
                 .external_ips

@@ -1,26 +1,25 @@
 //! Shows the result of each round in the log, in events and in metrics.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::comparison::{IRREGULAR_SHARING, OUTSIDE_POOLS, Settings};
-use super::metallb::AnnouncementCheck;
+use super::comparison::{IRREGULARITIES, Settings};
+use super::metallb::MetalLb;
 use super::metrics::{self, Totals};
+use super::other_allocators::OtherAllocators;
 use super::reconciler::Findings;
 use super::refusal::Reason;
-use super::service::{Service, ServiceId, format_addresses};
+use super::restrictions::Differences;
+use super::service::{Service, ServiceId};
 use crate::kubernetes::{KubernetesClient, Objects, Warning, Warnings};
 use crate::log::{LoggedProblems, log_to_stderr};
-
-type ServiceWarnings = BTreeSet<Warning<ServiceId>>;
 
 pub(super) struct Status<'a> {
     kubernetes: &'a KubernetesClient,
     settings: &'a Settings,
     problems: LoggedProblems,
     warnings: Warnings<ServiceId>,
-    announcements: AnnouncementCheck,
-    /// The Services that had addresses in the first round, such as those from before the switch-over.
-    inherited: Option<BTreeSet<ServiceId>>,
+    metallb: MetalLb,
+    other_allocators: OtherAllocators,
     /// `None` before the first complete round.
     totals: Option<Totals>,
 }
@@ -32,8 +31,8 @@ impl<'a> Status<'a> {
             settings,
             problems: LoggedProblems::default(),
             warnings: Warnings::default(),
-            announcements: AnnouncementCheck::default(),
-            inherited: None,
+            metallb: MetalLb::default(),
+            other_allocators: OtherAllocators::default(),
             totals: None,
         }
     }
@@ -50,33 +49,49 @@ impl<'a> Status<'a> {
                 .iter()
                 .filter(move |(_, it)| it.reason == reason)
         };
+        self.metallb.update(self.kubernetes, &served).await;
+        let differences = Differences::new(
+            &findings.pools,
+            self.metallb.pools.as_deref().unwrap_or_default(),
+        );
         let totals = Totals {
             recorded: findings.recorded_count,
             conflicts: findings.conflicts.len() + findings.cluster_conflicts.len(),
             waiting: self.waiting(&findings.services).count(),
+            pending_changes: findings.pending_changes.len(),
+            missing_restrictions: differences.missing_restrictions.len(),
             refused: Reason::ALL.map(|reason| refused(reason).count()),
         };
         totals.publish();
         metrics::set_up(findings.problems.is_empty());
-        self.announcements.update(self.kubernetes, &served).await;
         let problems = findings
             .problems
             .into_iter()
             .chain(findings.warnings)
-            .chain(findings.cluster_conflicts);
+            .chain(findings.cluster_conflicts)
+            .chain(differences.missing_restrictions)
+            .chain(differences.others);
         self.problems
-            .replace_and_return_new(problems.chain(self.announcements.problem.clone()));
+            .replace_and_return_new(problems.chain(self.metallb.problem.clone()));
 
         let conflicts = findings
             .conflicts
             .iter()
             .map(|(id, it)| warning(id, &it.message));
+        let changes = findings
+            .pending_changes
+            .iter()
+            .map(|(id, it)| warning(id, it));
         let mut events = BTreeMap::from([
             ("AddressConflict", conflicts.collect()),
-            ("NotAnnounced", self.announcements.warnings.clone()),
-            ("AssignedElsewhere", self.other_allocators(&served)),
+            ("NotAnnounced", self.metallb.unannounced.clone()),
+            ("PendingChange", changes.collect()),
+            (
+                "AssignedElsewhere",
+                self.other_allocators.warnings(self.settings, &served),
+            ),
         ]);
-        events.extend([OUTSIDE_POOLS, IRREGULAR_SHARING].map(|reason| {
+        events.extend(IRREGULARITIES.map(|reason| {
             let own = findings
                 .irregularities
                 .iter()
@@ -133,31 +148,6 @@ impl<'a> Status<'a> {
         services
             .values()
             .filter(|it| self.settings.serves(it) && it.addresses.is_empty())
-    }
-
-    fn other_allocators(&mut self, served: &[&Service]) -> ServiceWarnings {
-        let is_foreign =
-            |service: &Service| !service.addresses.is_empty() && service.written.is_none();
-        let inherited = self.inherited.get_or_insert_with(|| {
-            served
-                .iter()
-                .filter(|it| is_foreign(it))
-                .map(|it| it.id.clone())
-                .collect()
-        });
-        let warnings = served.iter().filter_map(|service| {
-            let has_changed = service.was_overwritten() || (is_foreign(service) && !inherited.contains(&service.id));
-            let message = if !has_changed || self.settings.is_record_only {
-                let key = service.spec.request.calico_key?;
-                format!("the annotation {key} turns on Calico's allocator for this Service. Replace it with ipamd's")
-            } else if service.addresses.is_empty() {
-                "the addresses were removed from the status. Unless the type was changed, another allocator is on: turn it off".to_owned()
-            } else {
-                format!("another allocator has assigned {}: turn it off", format_addresses(&service.addresses))
-            };
-            Some(warning(&service.id, &message))
-        });
-        warnings.collect()
     }
 }
 

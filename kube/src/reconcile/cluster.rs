@@ -45,6 +45,11 @@ impl Cluster {
     }
 }
 
+/// The words with which a conflict begins if it is about another cluster of this name. That cluster looks for them in the report.
+pub(crate) fn name_other_cluster(id: &str) -> String {
+    format!("another cluster with the ID {id}")
+}
+
 /// A name that is too long ends with a hash instead.
 pub(crate) fn fit_name(mut name: String) -> String {
     if name.len() > NAME_BYTES_MAX {

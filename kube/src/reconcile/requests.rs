@@ -1,20 +1,28 @@
 //! The requests of a controller to ipamd. The inner error of a result is a refusal, which concerns one object.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result};
 use api::Problem;
 use api::problem::Code;
 use api::requests::{Batch, BatchOperation, ClaimCreate, ClaimRelease, RecoveryReport};
-use api::views::{Claim, TenantRecovery};
+use api::views::{Claim, HostReport, TenantRecovery};
 use client::{Client, Filter};
 use ipam_types::name::Name;
 use ipam_types::recovery::CONFLICT_MESSAGES_MAX;
+use k8s_openapi::jiff::Timestamp;
 use serde::Deserialize;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, name_other_cluster};
 use crate::ipamd::list_claims;
 
 /// The number of requests for objects that are in flight at once.
 pub(crate) const REQUESTS_IN_FLIGHT_MAX: usize = 16;
+
+/// How often a controller repeats an unchanged report about another cluster of its name, to show that it is still running.
+const NAMESAKE_REPORT_INTERVAL: Duration = Duration::from_secs(15);
+/// How long that other cluster leaves such a report in place.
+const NAMESAKE_REPORT_LIFETIME: Duration = Duration::from_mins(1);
 
 /// A client that acts for this cluster.
 #[derive(Clone, Copy)]
@@ -93,6 +101,9 @@ impl ClusterClient<'_> {
 
     /// Reports changed conflicts. If closed pools wait for it, `recovered_count` is set, and a first report is sent even without
     /// conflicts. Returns a problem for the log if ipamd refuses it.
+    ///
+    /// ipamd stores one report for each name. If two running clusters have one name, only one of them may see the other's claims.
+    /// The other cluster must not withdraw that report, or `cluster recover` would show no conflict and could open the pools.
     pub(crate) async fn report(
         self,
         recovery: &TenantRecovery,
@@ -101,8 +112,24 @@ impl ClusterClient<'_> {
     ) -> Result<Option<String>> {
         let name = self.cluster.name.as_str();
         let conflicts: Vec<String> = conflicts.take(CONFLICT_MESSAGES_MAX).collect();
-        let is_first = recovered_count.is_some() && recovery.report_of(name).is_none();
-        if !is_first && recovery.conflict_report(name, conflicts.clone()).is_none() {
+        let stored = recovery.report_of(name);
+        let own_words = name_other_cluster(&self.cluster.id);
+        if stored.is_some_and(|it| {
+            age(it) < NAMESAKE_REPORT_LIFETIME
+                && it.conflicts.iter().any(|it| it.starts_with(&own_words))
+        }) {
+            return Ok(Some(format!(
+                "another running cluster also reports as {name}: give one of the two controllers another name"
+            )));
+        }
+        let has_namesake = conflicts
+            .iter()
+            .any(|it| it.starts_with(&name_other_cluster("")));
+        let is_due = match stored {
+            Some(stored) => has_namesake && age(stored) >= NAMESAKE_REPORT_INTERVAL,
+            None => recovered_count.is_some(),
+        };
+        if !is_due && recovery.conflict_report(name, conflicts.clone()).is_none() {
             return Ok(None);
         }
         let report = RecoveryReport {
@@ -139,6 +166,12 @@ impl BatchRefusal {
             problem: own.map_or(whole, Box::new),
         }
     }
+}
+
+/// The time since a report. A clock that differs from ipamd's by more than its lifetime makes every report look old.
+fn age(report: &HostReport) -> Duration {
+    let now_ms = u64::try_from(Timestamp::now().as_millisecond()).unwrap_or(0);
+    Duration::from_millis(now_ms.abs_diff(report.reported_at.0))
 }
 
 /// Separates a refusal that concerns one request from a failure that would also hit the next one.

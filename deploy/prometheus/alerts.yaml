@@ -147,6 +147,23 @@ groups:
           summary: "Services of cluster {{ $labels.cluster }} have addresses that ipamd cannot hold for them"
           description: "Others may use the same addresses. `ipamctl cluster recover --status` names the Services. Runbook: `ipamctl runbook IPAMLoadBalancerConflict`"
 
+      - alert: IPAMLoadBalancerRestrictionMissing
+        expr: max by (cluster) (ipam_load_balancer_missing_restrictions) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Every namespace of cluster {{ $labels.cluster }} may use a pool that MetalLB restricts"
+          description: "The log of the Deployment ipamd-load-balancers has the Helm value that keeps the restriction. Runbook: `ipamctl runbook IPAMLoadBalancerRestrictionMissing`"
+
+      - alert: IPAMLoadBalancerOtherAllocator
+        expr: sum by (cluster) (increase(ipam_load_balancer_foreign_changes_total[1h])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Another allocator changes the addresses of Services in cluster {{ $labels.cluster }}"
+          description: "It may assign addresses that others use. The events AssignedElsewhere name the Services. Runbook: `ipamctl runbook IPAMLoadBalancerOtherAllocator`"
+
       - alert: IPAMLoadBalancerControllerFailing
         expr: count by (instance) (up{job="ipam-load-balancers"} == 0 or ipam_load_balancer_controller_up == 0)
         for: 5m

@@ -963,6 +963,37 @@ tests:
       - eval_time: 5m
         alertname: IPAMNodeDown
 
+  - name: a restriction of MetalLB is missing for ten minutes, and then its allocator changes one Service
+    interval: 1m
+    input_series:
+      - series: 'ipam_load_balancer_missing_restrictions{job="ipam-load-balancers",instance="east-1:7404",cluster="east-lb"}'
+        values: 1x9 0x70
+      - series: 'ipam_load_balancer_foreign_changes_total{job="ipam-load-balancers",instance="east-1:7404",cluster="east-lb"}'
+        values: 0x9 1x70
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: IPAMLoadBalancerRestrictionMissing
+      - eval_time: 6m
+        alertname: IPAMLoadBalancerRestrictionMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: "east-lb"}
+            exp_annotations:
+              summary: "Every namespace of cluster east-lb may use a pool that MetalLB restricts"
+              description: "The log of the Deployment ipamd-load-balancers has the Helm value that keeps the restriction. Runbook: `ipamctl runbook IPAMLoadBalancerRestrictionMissing`"
+      - eval_time: 12m
+        alertname: IPAMLoadBalancerRestrictionMissing
+      - eval_time: 6m
+        alertname: IPAMLoadBalancerOtherAllocator
+      - eval_time: 12m
+        alertname: IPAMLoadBalancerOtherAllocator
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: "east-lb"}
+            exp_annotations:
+              summary: "Another allocator changes the addresses of Services in cluster east-lb"
+              description: "It may assign addresses that others use. The events AssignedElsewhere name the Services. Runbook: `ipamctl runbook IPAMLoadBalancerOtherAllocator`"
+      - eval_time: 75m
+        alertname: IPAMLoadBalancerOtherAllocator
+
   - name: a load balancer controller refuses a Service, has a conflict and fails, each for ten minutes
     interval: 1m
     input_series:

@@ -46,7 +46,7 @@ api_server=10.99.0.1
 [[ $ipv6 != only ]] || api_server='[fd00:99::1]'
 
 install_programs() {
-    local wanted=(iproute2 openssl util-linux) missing=() package
+    local wanted=(iproute2 jq openssl util-linux) missing=() package
     ((nodes == 0)) || wanted+=(containerd runc containernetworking-plugins iptables busybox-static)
     for package in "${wanted[@]}"; do
         [[ $(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null) == installed ]] || missing+=("$package")

@@ -187,7 +187,8 @@ class ControlledCluster:
         self.start_controller(*flags, cluster=cluster)
 
     def log(self) -> str:
-        return (self._context.work / f"{self.name}.log").read_text()
+        file = self._context.work / f"{self.name}.log"
+        return file.read_text() if file.exists() else ""
 
     def metrics(self) -> set[str]:
         with urllib.request.urlopen(f"http://127.0.0.1:{self.port + 1000}/metrics", timeout=5) as answer:

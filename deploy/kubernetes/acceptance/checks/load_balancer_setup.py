@@ -5,15 +5,18 @@ import threading
 import time
 import urllib.request
 
-from kube import Object
+from kube import Object, apply, attempt, kubectl, run
 
 from .cases import wait
+from .control_plane import custom_resource_definition
 from .controller_setup import ControlledCluster, Ipamd
 from .installation import PATIENCE, expect
 
 SERVICES = "/api/v1/services"
 DUAL = {"ipFamilyPolicy": "RequireDualStack"}
+PREFER = {"ipFamilyPolicy": "PreferDualStack"}
 SINGLE = {"ipFamilyPolicy": "SingleStack"}
+ADDRESS, POOL, KEY = "ipamd/addresses", "ipamd/pool", "ipamd/sharing-key"
 
 
 def addresses(service: Object) -> list[str]:
@@ -23,6 +26,16 @@ def addresses(service: Object) -> list[str]:
 def allocated(service: Object) -> Object:
     """Its condition of that name; empty if it has none."""
     return next((it for it in service["status"].get("conditions", []) if it["type"] == "ipamd/Allocated"), {})
+
+
+def create_address_pools(specs: dict[str, Object]) -> None:
+    """Creates MetalLB's kind, and an object of it for each name. MetalLB's programs do not run."""
+    apply(custom_resource_definition("metallb.io", "IPAddressPool", "v1beta1"))
+    kubectl("wait", "crd", "--all", "--for=condition=Established")
+    attempt("kubectl", "create", "namespace", "metallb-system")
+    for name, spec in specs.items():
+        pool = {"apiVersion": "metallb.io/v1beta1", "kind": "IPAddressPool", "metadata": {"name": name}, "spec": spec}
+        run("kubectl", "apply", "--namespace=metallb-system", "--filename=-", stdin=json.dumps(pool))
 
 
 def _path(name: str) -> str:
@@ -47,6 +60,9 @@ class Services(ControlledCluster):
     def overwrite(self, name: str, *ips: str) -> None:
         """As another allocator does."""
         self._patch(f"{_path(name)}/status", {"status": {"loadBalancer": {"ingress": [{"ip": it} for it in ips]}}})
+
+    def set_finalizers(self, name: str, finalizers: list[str]) -> None:
+        self._patch(_path(name), {"metadata": {"finalizers": finalizers}})
 
     def _patch(self, path: str, change: Object) -> None:
         headers = {"Content-Type": "application/merge-patch+json"}

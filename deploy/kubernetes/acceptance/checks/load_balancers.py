@@ -3,14 +3,16 @@
 import re
 import time
 
-from kube import apply, kubectl, refused
+from kube import kubectl, refused
 
 from .cases import wait
-from .control_plane import custom_resource_definition
 from .controller_setup import Ipamd
 from .installation import Context, expect
-from .load_balancer_setup import DUAL, SINGLE, Services, addresses, allocated
-from .load_balancers_history import ADDRESS, FLAGS, KEY, POOL, POOLS, run_history
+from .load_balancer_setup import ADDRESS, DUAL, KEY, POOL, PREFER, SINGLE, Services, addresses, allocated, create_address_pools
+from .load_balancers_history import POOLS, run_history
+
+FLAGS = ["--pools=lb,lb-6,small", "--grace-seconds=1"]
+ALL_POOLS = [f"--pools={','.join(POOLS)}", "--grace-seconds=1"]
 
 
 class LoadBalancers:
@@ -144,13 +146,147 @@ class LoadBalancers:
         east.create("kube-system/stranger", {KEY: "k", ADDRESS: "192.0.2.3"}, 83)
         east.wait_for_refusal("kube-system/stranger", "AddressInUse", "the same namespace and sharing key")
 
+    def restricting(self) -> None:
+        """A limit of MetalLB is named until the controller has it; no other namespace then gets a new address of that pool"""
+        ipamd, east, _ = self._start_over()
+        limited = {"addresses": [POOLS["public"], POOLS["public-6"]], "serviceAllocation": {"namespaces": ["ipam"]}}
+        create_address_pools({"private": {"addresses": [POOLS["lb"], POOLS["lb-6"]]}, "public": limited})
+        east.start_controller(*ALL_POOLS, "--record-only")
+        east.wait_for_metrics(missing_restrictions=1)
+        for value in ["loadBalancers.namespaces.public={ipam}", "loadBalancers.autoAssign={public,lb}"]:
+            wait(f"the log has {value}", lambda it=value: it in east.log())
+        east.restart_controller(*ALL_POOLS)
+        for number, name in enumerate(["early", "deleted"], 65):
+            east.create(name, {POOL: "public"})
+            east.wait_for(name, f"203.0.113.{number}")
+        east.wait_for_metrics(missing_restrictions=1)
+        east.kill_controllers()
+        east.delete("deleted")
+        east.create("deleted")
+
+        for _ in range(2):
+            east.start_controller(*ALL_POOLS, "--namespaces=public=ipam", "--auto-assign=public,lb")
+        east.wait_for("deleted", "192.0.2.1")
+        east.wait_for_event("early", "NamespaceNotAllowed", "203.0.113.65 is in pool public")
+        east.wait_for("early", "203.0.113.65")
+        east.create("ipam/gateway", **DUAL)
+        east.wait_for("ipam/gateway", "203.0.113.67", "2001:db8:2::1")
+        for name, request in {"by-pool": {POOL: "public"}, "by-address": {ADDRESS: "2001:db8:2::5"}}.items():
+            east.create(name, request, **DUAL)
+            east.wait_for_refusal(name, "InvalidRequest", "does not serve the namespace default")
+        east.delete("early")
+        east.wait_until_recorded(ipamd)
+        east.create("early")
+        east.wait_for("early", "192.0.2.2")
+        east.wait_for_metrics(missing_restrictions=0)
+        kubectl("delete", "crd", "--all")
+
+    def overflowing(self) -> None:
+        """Both families overflow together into the next pool, but not from a named or a closed pool"""
+        ipamd, east, _ = self._start_over()
+        ipamd.ctl("pool edit near-6 --exclude=2001:db8:1::2-2001:db8:1::7")
+        for _ in range(2):
+            east.start_controller(*ALL_POOLS, "--auto-assign=near,lb")
+        for name, *expected in [("first", "203.0.113.1", "2001:db8:1::1"), ("second", "192.0.2.1", "2001:db8::1")]:
+            east.create(name, **DUAL)
+            east.wait_for(name, *expected)
+        east.create("named", {POOL: "near"}, **DUAL)
+        east.wait_for_refusal("named", "PoolExhausted", "pool near-6 has no free address")
+        east.delete("second")
+        east.wait_until_recorded(ipamd)
+        east.create("second")
+        east.wait_for("second", "192.0.2.1")
+        ipamd.ctl("pool edit lb-6 --exclude=2001:db8::2-2001:db8::3f")
+        east.create("third", **DUAL)
+        east.wait_for_refusal("third", "PoolExhausted", "all of the Service's pools")
+        ipamd.ctl("pool drain near")
+        east.create("fourth")
+        east.wait_for_refusal("fourth", "PoolClosed", "pool near")
+
+    def foreseeing(self) -> None:
+        """A recorded Service gains no family, and record-only mode names what a second switch-over changes"""
+        _, east, _ = self._start_over()
+        east.create("preferring", **PREFER)
+        east.overwrite("preferring", "192.0.2.1")
+        for name, port, policy in [("local", 80, "Local"), ("spread", 81, "Cluster")]:
+            east.create(name, {KEY: "k"}, port, externalTrafficPolicy=policy, selector={"app": "dns"})
+            east.overwrite(name, "192.0.2.2")
+        east.start_controller(*FLAGS, "--record-only")
+        east.wait_for_event("local", "UnsafeSharing", "only one of them has externalTrafficPolicy Local")
+        east.wait_for_metrics(recorded=2, pending_changes=0)
+        for _ in range(2):
+            east.restart_controller(*FLAGS)
+            east.wait_for_metrics(recorded=2)
+            east.wait_for("preferring", "192.0.2.1")
+        east.wait_for("local", "192.0.2.2")
+
+        east.restart_controller(*FLAGS, "--record-only")
+        east.edit("preferring", **DUAL)
+        east.overwrite("spread", "192.0.2.3")
+        east.wait_for_event("preferring", "PendingChange", "will have 192.0.2.1 and an address from pool lb-6")
+        east.wait_for_metrics(recorded=3, pending_changes=1)
+        log_start = len(east.log())
+        east.restart_controller(*FLAGS)
+        east.wait_for("preferring", "192.0.2.1", "2001:db8::1")
+        east.wait_for("spread", "192.0.2.3")
+        east.wait_for_metrics(recorded=4, foreign_changes_total=0)
+        expect("turn it off" in east.log()[log_start:], False, "a warning about the allocator that is off")
+
+    def switching_back(self) -> None:
+        """The guide's program rewrites each request that MetalLB would not meet, and names those that it cannot rewrite"""
+        _, east, _ = self._start_over()
+        create_address_pools({"lb": {"addresses": [POOLS["lb"], POOLS["lb-6"]]}})
+        east.start_controller(*FLAGS)
+        both, key = "metallb.io/loadBalancerIPs", "it's $HOME"
+        for name, annotations, spec, expected in [
+            ("plain", {}, {}, ["192.0.2.1"]),
+            ("fitting", {}, {"loadBalancerIP": "192.0.2.10"}, ["192.0.2.10"]),
+            ("half", {}, {"loadBalancerIP": "192.0.2.11", **DUAL}, ["192.0.2.11", "2001:db8::1"]),
+            ("half-annotated", {both: "192.0.2.12"}, PREFER, ["192.0.2.12", "2001:db8::2"]),
+            ("ours", {ADDRESS: "192.0.2.13", POOL: "lb", KEY: key}, {}, ["192.0.2.13"]),
+            ("unknown", {POOL: "small"}, {}, ["198.51.100.1"]),
+        ]:
+            east.create(name, annotations, **spec)
+            east.wait_for(name, *expected)
+        east.restart_controller(*FLAGS, "--record-only")
+        follow = self._context.reader.follow
+        follow("docs/guides/load-balancers.md", "Switch back", 3)
+        remaining = follow("docs/guides/load-balancers.md", "Switch back", 4).rpartition("requests.jq\n")[2]
+        expect(remaining, '# default/unknown asks for the pool "small", but no IPAddressPool has that name\n', "the last check")
+        services = east.all().items()
+        requests = {name: (it["metadata"].get("annotations"), it["spec"].get("loadBalancerIP")) for name, it in services}
+        expect(requests["default/plain"], (None, None), "the request of plain")
+        expect(requests["default/fitting"], (None, "192.0.2.10"), "the request of fitting")
+        expect(requests["default/half"], ({both: "192.0.2.11,2001:db8::1"}, None), "the request of half")
+        expect(requests["default/half-annotated"], ({both: "192.0.2.12,2001:db8::2"}, None), "the request of half-annotated")
+        ours = {both: "192.0.2.13", "metallb.io/address-pool": "lb", "metallb.io/allow-shared-ip": key}
+        expect(requests["default/ours"], (ours, None), "the request of ours")
+        kubectl("delete", "crd", "--all")
+
+        finalizers = ["service.kubernetes.io/load-balancer-cleanup", "example.org/other"]
+        east.set_finalizers("plain", finalizers)
+        follow("docs/guides/load-balancers.md", "Other announcers", 1)
+        expect(east.get("plain")["metadata"]["finalizers"], finalizers[1:], "the finalizers")
+        east.set_finalizers("plain", [])
+
+    def sharing_a_name(self) -> None:
+        """The status keeps showing that two running clusters have one name, even if only one of them has claims"""
+        ipamd, east, west = self._start_over()
+        east.start_controller(*FLAGS)
+        east.create("web")
+        east.wait_for("web", "192.0.2.1")
+        west.issue_token(ipamd, "east")
+        west.start_controller(*FLAGS, cluster="east")
+        wait("the first cluster notices", lambda: "another running cluster also reports as east" in east.log(), 60)
+        for _ in range(12):
+            expect("another cluster with the ID" in ipamd.status(), True, "the conflict in the status")
+            time.sleep(0.5)
+
     def competing(self) -> None:
         """Another allocator's address is recorded, its erasures are answered ever more slowly, and MetalLB's gaps are named"""
         ipamd, east, _ = self._start_over()
-        apply(custom_resource_definition("metallb.io", "IPAddressPool", "v1beta1"))
-        kubectl("wait", "crd", "--all", "--for=condition=Established")
-        spec = {"addresses": ["192.0.2.1 - 192.0.2.9"]}
-        apply({"apiVersion": "metallb.io/v1beta1", "kind": "IPAddressPool", "metadata": {"name": "lb"}, "spec": spec})
+        create_address_pools({"lb": {"addresses": ["192.0.2.1 - 192.0.2.9"]}})
+        log_start = len(east.log())
         east.start_controller(*FLAGS)
         east.create("web")
         east.wait_for("web", "192.0.2.1")
@@ -163,9 +299,11 @@ class LoadBalancers:
         expect(erasures <= 3, True, f"a pause between the {erasures} erasures")
         east.wait_for_event("web", "AssignedElsewhere", "were removed from the status")
         east.wait_for("web", "192.0.2.1")
-        expect("NotAnnounced" in east.log(), False, "a warning of an address in the range")
+        expect("NotAnnounced" in east.log()[log_start:], False, "a warning of an address in the range")
         east.overwrite("web", "192.0.2.50")
         east.wait_for_event("web", "AssignedElsewhere", "another allocator has assigned 192.0.2.50")
+        (counted,) = [int(it.split()[1]) for it in east.metrics() if it.startswith("ipam_load_balancer_foreign_changes_total")]
+        expect(0 < counted <= erasures + 1, True, f"that the metric's {counted} counts {erasures + 1} changes")
         east.wait_for_event("web", "NotAnnounced", "192.0.2.50")
         east.wait_until_recorded(ipamd)
         kubectl("delete", "crd", "--all")
@@ -277,7 +415,7 @@ class LoadBalancers:
         return self._churn(200)
 
     def churning(self) -> str:
-        """Through kills and restores, no address has two users, none leaks, and none changes unasked"""
+        """Through kills, restores and switch-overs, no address has two users or a wrong namespace, leaks, or changes unasked"""
         return self._churn(2000)
 
     def _churn(self, change_count: int) -> str:

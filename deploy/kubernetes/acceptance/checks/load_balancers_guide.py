@@ -3,12 +3,12 @@
 import os
 
 import images
-from kube import on
+from kube import on, run
 
 from .cases import wait
 from .controller_setup import Ipamd
 from .installation import PATIENCE, REPOSITORY, VERSION, Context, expect, logs, start_pods
-from .load_balancer_setup import Services
+from .load_balancer_setup import Services, create_address_pools
 from .node_cidrs_guide import ENDPOINTS
 
 # The reader has one cluster.
@@ -86,6 +86,27 @@ class LoadBalancersOutside(RunningCluster):
         self._ipamd.ctl("pool drain spare --end")
         self._east.wait_for("urgent", "192.0.2.32")
         expect(self._east.addresses(), before | {"default/urgent": ["192.0.2.32"]}, "the addresses")
+
+    def limiting(self) -> None:
+        """The guide limits a pool to one namespace"""
+        self._follow("docs/guides/load-balancers.md", "Limit a pool to namespaces", 1)
+        self._ipamd.wait_for_status("cluster east-lb: reported")
+        self._ipamd.ctl("pool drain public --end")
+        run("kubectl", "create", "namespace", "ingress")
+        self._east.create("ingress/gateway")
+        self._east.wait_for("ingress/gateway", "198.51.100.1")
+        self._east.create("stranger", {"ipamd/pool": "public"})
+        self._east.wait_for_event("stranger", "InvalidRequest", "does not serve the namespace default")
+        self._east.delete("stranger")
+
+    def switching_back(self) -> None:
+        """The guide reduces MetalLB's pool to the cluster's addresses and a free range"""
+        create_address_pools({"services": {"addresses": ["192.0.2.128/25"]}})
+        self._follow("docs/guides/load-balancers.md", "Switch back", 1)
+        self._follow("docs/guides/load-balancers.md", "Switch back", 2)
+        listed = run("kubectl", "get", "ipaddresspools", "--all-namespaces", "--output=jsonpath={.items[0].spec.addresses[*]}")
+        expected = ["192.0.2.128/32", "192.0.2.129/32", "192.0.2.200/32", "192.0.2.224/28", "2001:db8::1:e000/116"]
+        expect(sorted(listed.split()), expected, "the addresses of the IPAddressPool")
 
 
 class LoadBalancersInside(RunningCluster):

@@ -51,7 +51,10 @@ impl OtherAllocators {
                     format!("the annotation {key} turns on Calico's allocator for this Service. Replace it with ipamd's")
                 }
                 Some([]) => "the addresses were removed from the status. Unless the type was changed, another allocator is on: turn it off".to_owned(),
-                Some(addresses) => format!("another allocator has assigned {}: turn it off", format_addresses(addresses)),
+                Some(addresses) => {
+                    let former = service.written.as_ref().map(|it| format!(" in place of {}", format_addresses(&it.addresses)));
+                    format!("another allocator has assigned {}{}: turn it off", format_addresses(addresses), former.unwrap_or_default())
+                }
             };
             let object = service.id.clone();
             Some(Warning { object, message })

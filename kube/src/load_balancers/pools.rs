@@ -29,7 +29,7 @@ pub(super) struct ServicePool {
     pub(super) name: String,
     /// Empty if the pool does not exist.
     pub(super) cidrs: Vec<Prefix>,
-    /// The CIDRs without the exclusions and the unusable ends of subnets.
+    /// The CIDRs without the exclusions, the unusable ends of subnets, and the children that are listed too.
     pub(super) assignable: Vec<Range>,
     pub(super) space: Option<Name>,
     /// The pools that serve a claim under this name: the pool itself, or the targets of an alias.
@@ -50,6 +50,17 @@ impl ServicePools {
         for pool in &mut all {
             let entry = |name: &str| policy.namespaces.get(name).cloned();
             pool.namespaces = entry(&pool.name).or_else(|| entry(pool.twin_name()?));
+        }
+        for index in 0..all.len() {
+            let children = all.iter().filter(|it| !all[index].may_assign_from(it));
+            let holes: Vec<Range> = children
+                .flat_map(|it| &it.cidrs)
+                .map(|it| Range::from(*it))
+                .collect();
+            let ranges = all[index].assignable.iter();
+            all[index].assignable = ranges
+                .flat_map(|it| it.without(holes.iter().copied()))
+                .collect();
         }
         let mut auto_assign = Vec::new();
         for name in &policy.auto_assign {

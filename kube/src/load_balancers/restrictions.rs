@@ -58,6 +58,21 @@ impl Differences {
             }
         }
         differences.others.extend(order_differences(pools, theirs));
+        let is_unused = |their: &&AddressPool| {
+            pools
+                .all
+                .iter()
+                .all(|it| overlap(it, their).next().is_none())
+        };
+        differences
+            .others
+            .extend(theirs.iter().filter(is_unused).map(|their| {
+                format!(
+                    "the IPAddressPool {} is outside {}, so ipamd assigns no address from it",
+                    their.name,
+                    pools.describe()
+                )
+            }));
         differences
     }
 }
@@ -205,6 +220,11 @@ fn order_differences(pools: &ServicePools, theirs: &[AddressPool]) -> Vec<String
             let ours = pools.automatic(namespace, family, None);
             messages.extend(ours.iter().filter_map(|pool| {
                 let their = counterparts(pool, theirs).find(|it| !it.is_auto_assigned)?;
+                let remedy = if counterparts(pool, theirs).any(|it| it.is_auto_assigned) {
+                    ". Give its addresses a pool of their own, or exclude them"
+                } else {
+                    &remedy
+                };
                 Some(format!(
                     "the IPAddressPool {} has autoAssign: false, but a Service that asks for no pool can get an address from pool {}{remedy}",
                     their.name, pool.name
@@ -284,14 +304,15 @@ fn describe_equivalent_order(pools: &ServicePools, theirs: &[AddressPool]) -> St
     )
 }
 
-/// The `IPAddressPools` that have addresses of the pool.
+/// The `IPAddressPools` with addresses that ipamd can choose for a claim from the pool.
 fn counterparts<'a>(
     pool: &ServicePool,
     theirs: &'a [AddressPool],
 ) -> impl Iterator<Item = &'a AddressPool> {
+    let is_assignable = |range: &Range| pool.assignable.iter().any(|it| it.overlaps(*range));
     theirs
         .iter()
-        .filter(|it| overlap(pool, it).next().is_some())
+        .filter(move |it| it.ranges.iter().any(is_assignable))
 }
 
 /// Returns `None` if MetalLB uses the pool only on request.

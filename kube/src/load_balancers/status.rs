@@ -113,7 +113,9 @@ impl<'a> Status<'a> {
                 .replace(self.kubernetes, reason, warnings)
                 .await;
         }
-        if !findings.is_outdated && self.totals.replace(totals) != Some(totals) {
+        // While there is more work, a conflict may still wait for its confirmation.
+        let is_final = !findings.is_outdated && !findings.has_more_work;
+        if is_final && self.totals.replace(totals) != Some(totals) {
             log_to_stderr(&totals.to_string());
         }
     }

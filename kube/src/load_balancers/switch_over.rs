@@ -52,11 +52,13 @@ fn describe_change(service: &Service, sources: &[Source]) -> String {
     });
     let planned = planned.collect::<Vec<_>>().join(" and ");
     if service.addresses.is_empty() {
-        format!("the Service has no address. After the switch-over, it will have {planned}")
+        format!(
+            "the Service has no address. After the switch-over, the controller will try to give it {planned}"
+        )
     } else {
         let current = format_addresses(&service.addresses);
         format!(
-            "the Service has {current}, which does not match its families or its request. After the switch-over, it will have {planned}"
+            "the Service has {current}, which does not match its families or its request. After the switch-over, the controller will try to give it {planned}"
         )
     }
 }

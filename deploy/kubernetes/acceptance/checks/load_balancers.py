@@ -223,7 +223,7 @@ class LoadBalancers:
         east.restart_controller(*FLAGS, "--record-only")
         east.edit("preferring", **DUAL)
         east.overwrite("spread", "192.0.2.3")
-        east.wait_for_event("preferring", "PendingChange", "will have 192.0.2.1 and an address from pool lb-6")
+        east.wait_for_event("preferring", "PendingChange", "to give it 192.0.2.1 and an address from pool lb-6")
         east.wait_for_metrics(recorded=3, pending_changes=1)
         log_start = len(east.log())
         east.restart_controller(*FLAGS)
@@ -248,11 +248,20 @@ class LoadBalancers:
         ]:
             east.create(name, annotations, **spec)
             east.wait_for(name, *expected)
+        east.create("waiting", loadBalancerIP="10.0.0.1")
+        east.create("refused")
+        east.wait_for("refused", "192.0.2.2")
+        east.edit("refused", {POOL: "lb", ADDRESS: "198.51.100.5"})
+        east.wait_for_refusal("refused", "InvalidRequest", "is not in the requested pool", "192.0.2.2")
         east.restart_controller(*FLAGS, "--record-only")
         follow = self._context.reader.follow
         follow("docs/guides/load-balancers.md", "Switch back", 3)
         remaining = follow("docs/guides/load-balancers.md", "Switch back", 4).rpartition("requests.jq\n")[2]
-        expect(remaining, '# default/unknown asks for the pool "small", but no IPAddressPool has that name\n', "the last check")
+        by_hand = [
+            '# default/refused was refused the pool "lb". Remove that request',
+            '# default/unknown asks for the pool "small", but no IPAddressPool has that name',
+        ]
+        expect(remaining.splitlines(), by_hand, "the last check")
         services = east.all().items()
         requests = {name: (it["metadata"].get("annotations"), it["spec"].get("loadBalancerIP")) for name, it in services}
         expect(requests["default/plain"], (None, None), "the request of plain")
@@ -301,7 +310,7 @@ class LoadBalancers:
         east.wait_for("web", "192.0.2.1")
         expect("NotAnnounced" in east.log()[log_start:], False, "a warning of an address in the range")
         east.overwrite("web", "192.0.2.50")
-        east.wait_for_event("web", "AssignedElsewhere", "another allocator has assigned 192.0.2.50")
+        east.wait_for_event("web", "AssignedElsewhere", "another allocator has assigned 192.0.2.50 in place of 192.0.2.1")
         (counted,) = [int(it.split()[1]) for it in east.metrics() if it.startswith("ipam_load_balancer_foreign_changes_total")]
         expect(0 < counted <= erasures + 1, True, f"that the metric's {counted} counts {erasures + 1} changes")
         east.wait_for_event("web", "NotAnnounced", "192.0.2.50")

@@ -94,7 +94,7 @@ class LoadBalancersOutside(RunningCluster):
         self._ipamd.ctl("pool drain public --end")
         run("kubectl", "create", "namespace", "ingress")
         self._east.create("ingress/gateway")
-        self._east.wait_for("ingress/gateway", "198.51.100.1")
+        self._east.wait_for("ingress/gateway", "198.51.100.16")
         self._east.create("stranger", {"ipamd/pool": "public"})
         self._east.wait_for_event("stranger", "InvalidRequest", "does not serve the namespace default")
         self._east.delete("stranger")

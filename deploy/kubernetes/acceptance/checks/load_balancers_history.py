@@ -206,6 +206,8 @@ def _is_refusal_expected(service: Object) -> bool:
     return (
         condition.get("reason") in ("PoolExhausted", "AddressInUse")
         or ("does not serve the namespace default" in message and service["metadata"]["namespace"] == "default")
+        # The Service was edited while the other allocator was on, and that allocator ignores edits.
+        or ("is not the requested address" in message and _pool_of(message.split()[0]) == "legacy")
         or (is_dual and any(it in message for it in ("that goes with pool", "has given the Service no IPv6")))
     )
 
@@ -222,7 +224,13 @@ def _wait_until_settled(cluster: Services) -> None:
     try:
         wait("each request is met or refused", is_settled, PATIENCE, 1)
     except Failed as failure:
-        raise Failed(f"{failure}: {_unsettled(list(services.values()))}") from failure
+        raise Failed(f"{failure}: {_describe(_unsettled(list(services.values())))}") from failure
+
+
+def _describe(service: Object | None) -> str:
+    if not service:
+        return "the Services keep changing"
+    return str([service["metadata"]["name"], service["metadata"].get("annotations"), service["spec"], service["status"]])
 
 
 def _unsettled(services: list[Object]) -> Object | None:

@@ -109,6 +109,34 @@ fn order_is_named_only_if_the_controller_contradicts_it() {
 }
 
 #[test]
+fn range_on_request_needs_a_pool_of_its_own() {
+    let specs = [
+        ("general", json!({"addresses": ["10.0.0.0/25"]})),
+        (
+            "manual",
+            json!({"addresses": ["10.0.0.128/25"], "autoAssign": false}),
+        ),
+    ];
+    let theirs = specs.map(|(name, spec)| AddressPool::new(name.to_owned(), &spec).unwrap());
+    assert_messages(
+        &Differences::new(&pools("main"), &theirs).others,
+        &["a pool of their own"],
+    );
+    assert_messages(
+        &Differences::new(&pools("main main-child"), &theirs).others,
+        &[],
+    );
+}
+
+#[test]
+fn pool_that_will_not_be_used_is_named() {
+    assert_messages(
+        &differences("main", json!({})).others,
+        &["the IPAddressPool public is outside"],
+    );
+}
+
+#[test]
 fn buggy_address_is_named_if_the_pool_can_assign_one() {
     let found = differences("main other", json!({"avoidBuggyIPs": true}));
     assert_messages(&found.others, &["pool other can assign 10.0.1.255"]);

@@ -55,7 +55,7 @@ fn forecast_names_each_change_and_refusal() {
         ),
         (
             format!("has=10.0.0.5 applied={{}} {PREFER}"),
-            "it will have 10.0.0.5 and an address from pool main-6",
+            "to give it 10.0.0.5 and an address from pool main-6",
         ),
         (
             "has=10.0.0.5,fd00::5".to_owned(),
@@ -63,11 +63,11 @@ fn forecast_names_each_change_and_refusal() {
         ),
         (
             "has=10.0.0.5 applied={} ipamd/pool=other".to_owned(),
-            "it will have an address from pool other",
+            "to give it an address from pool other",
         ),
         (
             String::new(),
-            "has no address. After the switch-over, it will have an address from pool main",
+            "has no address. After the switch-over, the controller will try to give it an address from pool main",
         ),
         (
             "key=k has=10.0.0.5; a/b key=k has=10.0.0.5".to_owned(),

@@ -10,19 +10,19 @@ use ipam_types::name::Name;
 use ipam_types::prefix::Address;
 use ipam_types::view::Phase;
 
+use crate::allocation_errors::{
+    NO_ELIGIBLE_ADDRESS_HINT, no_node_block_error, no_pool_for_host_error, problem_to_cni_error,
+};
 use crate::claim_batch::{AddressSlot, ClaimBatch, ClaimTarget, MIGRATE_HINT};
-use crate::config::addresses::{AddressConfig, AddressOrigin, AddressSources, NodeBlock};
+use crate::config::addresses::{AddressConfig, AddressOrigin, AddressSources};
 use crate::config::range;
 use crate::config::subnet::WhereaboutsPoolSettings;
-use crate::failure::{CniError, CniErrorCode, POOL_CLOSED_HINT, POOL_FULL_HINT};
+use crate::failure::{CniError, CniErrorCode, POOL_CLOSED_HINT};
 use crate::host::{HostNetworkContext, claim_record};
 use crate::host_addresses::interface_with_address;
 use crate::range_pools::NetworkPoolProvisioner;
 use crate::shared_space::SharedSpace;
 use crate::state::ClaimRecord;
-
-/// The hint for a pool that has free addresses, but none that the pod may get.
-const NO_ELIGIBLE_ADDRESS_HINT: &str = "The remaining addresses are outside this network's ranges, excluded, or in use by other networks or the host.";
 
 /// One address of the attachment.
 #[derive(Debug)]
@@ -79,12 +79,19 @@ pub(crate) async fn allocate_addresses(
         };
         let code = problem.known_code();
         if code == Some(ProblemCode::ClaimMismatch) {
-            return fetch_existing_claims(host, addresses, holder, &problem).await;
+            let mismatch = CniError::from_problem(&problem);
+            return fetch_existing_claims(host, addresses, holder, mismatch).await;
         }
         let is_only = pending.slots.len() == 1;
         let Some(slot) = pending.slots.get_mut(index) else {
             return Err(CniError::from_problem(&problem));
         };
+        if code == Some(ProblemCode::NoPoolMatches)
+            && !addresses.node_label_keys.is_empty()
+            && let Some(ClaimTarget::Selector(selector)) = slot.targets.front()
+        {
+            return Err(no_pool_for_host_error(selector));
+        }
         let is_outside = is_outside_pool_error(&problem);
         if !has_ranges {
             if (is_outside || code == Some(ProblemCode::PoolExhausted))
@@ -100,7 +107,7 @@ pub(crate) async fn allocate_addresses(
                     AddressSources::Blocks(blocks)
                         if code == Some(ProblemCode::PoolExhausted) && slot.within.is_empty() =>
                     {
-                        node_blocks_full_error(&problem, &blocks[index])
+                        no_node_block_error(host, &problem, &blocks[index]).await
                     }
                     _ => problem_to_cni_error(host, &problem).await,
                 });
@@ -418,49 +425,6 @@ fn own_slice_from_problem(host: &HostNetworkContext, problem: &Problem) -> Optio
     Some(slice.as_str().into())
 }
 
-/// The error for a host whose blocks are full, and that gets no further one.
-fn node_blocks_full_error(problem: &Problem, (parent, block): &(PoolRef, NodeBlock)) -> CniError {
-    let full = problem.facts.get("pool").and_then(|name| name.as_str());
-    let details = if full == Some(parent.name.as_str()) {
-        format!(
-            "This host's blocks are full, and so is the range. Delete pods, or grow it: `ipamctl pool resize {parent}`, or the Helm value podNetwork.cidr."
-        )
-    } else {
-        format!(
-            "This host has {} full blocks, the limit of nodeBlock.blocksMax.",
-            block.blocks_max
-        )
-    };
-    CniError::from_problem(problem).with_details(details)
-}
-
-/// Converts a rejection to a CNI error. For a full pool it adds the pool's usage.
-async fn problem_to_cni_error(host: &HostNetworkContext, problem: &Problem) -> CniError {
-    let failure = CniError::from_problem(problem);
-    let fact = |key: &str| {
-        let text = problem.facts.get(key).and_then(serde_json::Value::as_str);
-        text.and_then(|text| Name::new(text).ok())
-    };
-    let (Some(ProblemCode::PoolExhausted), Some(tenant), Some(pool)) =
-        (problem.known_code(), fact("tenant"), fact("pool"))
-    else {
-        return failure;
-    };
-    let Ok(shown) = host.client.pool_show(&tenant, &pool).await else {
-        return failure;
-    };
-    let capacity = shown.body.status.capacity;
-    let hint = if capacity.available.to_string() == "0" {
-        POOL_FULL_HINT
-    } else {
-        NO_ELIGIBLE_ADDRESS_HINT
-    };
-    failure.with_details(format!(
-        "{pool} has {} addresses: {} allocated, {} in their grace period, {} reserved, {} free. {hint}",
-        capacity.total, capacity.allocated, capacity.released, capacity.reserved, capacity.available,
-    ))
-}
-
 /// Sends the batch. A refusal comes with the index of the claim that caused it.
 async fn send_claim_batch(
     host: &HostNetworkContext,
@@ -492,12 +456,13 @@ pub(crate) fn failed_batch_operation(whole: Problem) -> (usize, Problem) {
     found.unwrap_or((0, whole))
 }
 
-/// The claims of an earlier ADD, which the attachment keeps although the request differs.
-async fn fetch_existing_claims(
+/// The claims of an earlier ADD, which the attachment keeps although the request differs. Fails with `otherwise` if a
+/// claim is missing, or if the claims lack a requested address.
+pub(crate) async fn fetch_existing_claims(
     host: &HostNetworkContext,
     addresses: &AddressConfig,
     holder: &[ClaimCreate],
-    mismatch: &Problem,
+    otherwise: CniError,
 ) -> Result<Vec<AllocatedAddress>, CniError> {
     let client = host.client.with_consistency(Consistency::Linearizable);
     let mut claims = Vec::new();
@@ -505,7 +470,7 @@ async fn fetch_existing_claims(
         let name = claim.name.as_deref().unwrap_or_default();
         let name = Name::new(name).map_err(|error| CniError::invalid_config(error.to_string()))?;
         let shown = client.claim_show(&host.tenant, &name).await;
-        let claim = shown.map_err(|_| CniError::from_problem(mismatch))?.body;
+        let claim = shown.map_err(|_| otherwise.clone())?.body;
         // In a closed pool the claim is from the backup, and its address may have changed hands.
         let pool = &claim.status.pool;
         let shown = NetworkPoolProvisioner::for_host(host)
@@ -530,6 +495,6 @@ async fn fetch_existing_claims(
     if addresses.requested.iter().copied().all(is_held) {
         Ok(claims)
     } else {
-        Err(CniError::from_problem(mismatch))
+        Err(otherwise)
     }
 }

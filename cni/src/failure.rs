@@ -92,7 +92,8 @@ impl CniError {
             Some(ProblemCode::Forbidden) => (
                 CniErrorCode::Refused,
                 "A token with the role node is limited to one host, and possibly to certain pools: see `ipamctl whoami`. \
-                 ipam.nodeName must match the token's host. ipam.sticky needs the role user (Helm value secondaryNetworks.sticky)."
+                 ipam.nodeName must match the token's host. ipam.poolSelector needs a token that lists no pools. \
+                 ipam.sticky needs the role user (Helm value secondaryNetworks.sticky)."
                     .to_owned(),
             ),
             Some(ProblemCode::PoolClosed) => (CniErrorCode::TryAgain, POOL_CLOSED_HINT.to_owned()),

@@ -12,7 +12,8 @@ use crate::config::{CniConfig, DEFAULT_STATE_DIR, defaults};
 use crate::failure::CniError;
 use crate::log_to_stderr;
 use crate::state::{
-    NetworkStateDir, first_install_file_path, node_name_file_path, write_atomically_with_mode,
+    NODE_LABELS_FILE_NAME, NetworkStateDir, first_install_file_path, node_name_file_path,
+    write_atomically_with_mode,
 };
 
 /// The value of `ipam.type`, and the binary's file name.
@@ -22,7 +23,9 @@ pub(crate) fn run_install(install: &InstallArgs) -> Result<(), CniError> {
     let configuration = render_network_config_file(install)?;
     let state_dir = &install.paths.state_dir;
     let marker = first_install_file_path(state_dir);
-    if fs::read_dir(state_dir).is_ok_and(|mut entries| entries.next().is_some()) {
+    // An operator may write the host's labels before the first installation.
+    let mut entries = fs::read_dir(state_dir).into_iter().flatten();
+    if entries.any(|entry| !entry.is_ok_and(|it| it.file_name() == NODE_LABELS_FILE_NAME)) {
         drop(fs::remove_file(marker));
     } else {
         write_if_changed(&marker, b"", 0o644)?;

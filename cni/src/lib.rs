@@ -8,8 +8,10 @@
 //! 2. ipamd is the source of truth for allocations. The files on the host are a cache, except after a restore.
 //! 3. Every release names the claim's generation, so a late or repeated release never frees a newer allocation.
 
+mod add_warnings;
 mod agent;
 mod allocate;
+mod allocation_errors;
 mod arguments;
 mod call;
 mod claim_batch;

@@ -215,3 +215,24 @@ pub(crate) fn run_migrate_command(host: &SimulatedHost, config: &Value) -> Resul
         .output()?;
     Ok((output.status.success(), String::from_utf8(output.stderr)?))
 }
+
+/// A pool of the network `sriov` in a rack.
+pub(crate) fn rack_pool(name: &str, rack: &str, cidr: &str) -> Value {
+    json!({ "name": name, "cidrs": [cidr], "labels": { "net": "sriov", "rack": rack } })
+}
+
+/// The `ipam` section that gives each host the pools of its rack.
+pub(crate) fn by_rack() -> Value {
+    json!({ "poolSelector": { "matchLabels": { "net": "sriov" } }, "nodeLabels": ["rack"] })
+}
+
+/// Writes the host's `node.json` as an operator would, without a boot ID.
+pub(crate) fn put_in_rack(host: &SimulatedHost, rack: &str) -> Result<()> {
+    write_node_file(host, &json!({ "labels": { "rack": rack, "os": "linux" } }))
+}
+
+pub(crate) fn write_node_file(host: &SimulatedHost, content: &Value) -> Result<()> {
+    std::fs::create_dir_all(host.state_dir())?;
+    let file = host.state_dir().join("node.json");
+    Ok(std::fs::write(file, content.to_string())?)
+}

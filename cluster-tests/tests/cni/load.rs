@@ -13,12 +13,17 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::harness::{SimulatedHost, call_ipam_cni, list_container_addresses, result_addresses};
+use crate::harness::{
+    SimulatedHost, by_rack, call_ipam_cni, list_container_addresses, put_in_rack, rack_pool,
+    result_addresses, tenant_with_pools,
+};
 
 /// Environment variable: the number of pods in the churn test.
 const POD_COUNT_ENV_VAR: &str = "IPAM_CNI_PODS";
 /// Environment variable: the random seed.
 const SEED_ENV_VAR: &str = "IPAM_CNI_SEED";
+/// The racks of the churn test. A rack's name is the second byte of its addresses.
+const RACKS: [&str; 2] = ["2", "3"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_adds_get_distinct_addresses() -> Result<()> {
@@ -56,21 +61,27 @@ async fn pod_churn_during_node_kills_leaks_and_duplicates_no_address() -> Result
     ensure!(pods > 0, "{POD_COUNT_ENV_VAR} selects no pod");
     print_uncaptured(&format!("{POD_COUNT_ENV_VAR}={pods} {SEED_ENV_VAR}={seed}"));
     let mut cluster = TestCluster::three_nodes().await?;
-    let hosts: Vec<SimulatedHost> = ["worker-1", "worker-2", "worker-3"]
-        .iter()
-        .map(|node| SimulatedHost::new(&cluster, node))
-        .collect::<Result<_>>()?;
+    let pools = RACKS.map(|rack| rack_pool(rack, rack, &format!("10.{rack}.0.0/26")));
+    tenant_with_pools(&mut cluster.connection(1), &pools).await?;
     let ranges = json!({ "ranges": [[{ "subnet": "10.1.0.0/26" }]] });
+    let mut hosts = Vec::new();
     let in_use = Arc::new(Mutex::new(BTreeMap::new()));
     let mut workers = JoinSet::new();
-    for (index, host) in hosts.iter().enumerate() {
-        let host = PodChurnWorker {
+    for (index, ipam) in [&ranges, &ranges, &ranges, &by_rack(), &by_rack()]
+        .into_iter()
+        .enumerate()
+    {
+        let host = Arc::new(SimulatedHost::new(&cluster, &format!("worker-{index}"))?);
+        let config = host.config("podnet", ipam);
+        hosts.push((Arc::clone(&host), config.clone()));
+        let worker = PodChurnWorker {
             name: format!("h{index}"),
-            config: host.config("podnet", &ranges),
+            host,
+            config,
             in_use: Arc::clone(&in_use),
         };
         let random = StdRng::seed_from_u64(seed.wrapping_add(index as u64));
-        workers.spawn_blocking(move || host.churn_pods(pods / 3, random));
+        workers.spawn_blocking(move || worker.churn_pods(pods.div_ceil(5), random));
     }
     let mut random = StdRng::seed_from_u64(seed);
     while !workers.is_empty() {
@@ -84,8 +95,8 @@ async fn pod_churn_during_node_kills_leaks_and_duplicates_no_address() -> Result
         }
     }
     // Any call flushes the host's queued DELs.
-    for host in &hosts {
-        call_ipam_cni("DEL", "none", &host.config("podnet", &ranges))?.success()?;
+    for (_, config) in &hosts {
+        call_ipam_cni("DEL", "none", config)?.success()?;
     }
     let in_use = std::mem::take(&mut *in_use.lock().expect("the workers are done"));
     let mut expected: Vec<(String, String)> = in_use
@@ -98,9 +109,10 @@ async fn pod_churn_during_node_kills_leaks_and_duplicates_no_address() -> Result
     Ok(())
 }
 
-/// A host on which pods come and go.
+/// A host on which pods come and go. It moves between the racks, which matters if its configuration has `nodeLabels`.
 struct PodChurnWorker {
     name: String,
+    host: Arc<SimulatedHost>,
     config: Value,
     /// The addresses in use on all hosts, and whose they are.
     in_use: Arc<Mutex<BTreeMap<String, String>>>,
@@ -119,7 +131,14 @@ impl PodChurnWorker {
                 call_ipam_cni("DEL", &container, &self.config)?.success()?;
             }
             let container = format!("{}-{number}", self.name);
+            let rack = RACKS[random.random_range(0..RACKS.len())];
+            put_in_rack(&self.host, rack)?;
             let address = self.add(&container)?;
+            let follows_rack = self.config["ipam"]["nodeLabels"].is_array();
+            ensure!(
+                !follows_rack || address.starts_with(&format!("10.{rack}.")),
+                "{container} has {address} in rack {rack}"
+            );
             let mut in_use = self.in_use.lock().expect("no worker panics");
             let before = in_use.insert(address.clone(), container.clone());
             ensure!(

@@ -1,5 +1,6 @@
 //! Integration tests that call `ipam-cni` as a container runtime does, against real ipamd nodes.
 
+mod advice;
 mod agent;
 mod bridge;
 mod calls;
@@ -10,6 +11,7 @@ mod keys;
 mod load;
 mod netns;
 mod next_hops;
+mod node_labels;
 mod recovery;
 mod recovery_fixture;
 mod shared_space;

@@ -16,7 +16,8 @@ use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    ContainerInterface, PluginOutput, SimulatedHost, call_cni_plugin, list_container_addresses,
+    ContainerInterface, PluginOutput, SimulatedHost, by_rack, call_cni_plugin,
+    list_container_addresses,
 };
 
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(90);
@@ -98,6 +99,7 @@ impl RecoveryFixture {
                 json!({ "pools": "blocks", "nodeBlock": { "prefixLength": 30, "keepEmptySeconds": 600 } })
             }
             "sticky" => json!({ "pools": "sticky", "sticky": "pod" }),
+            "racks" => by_rack(),
             "range" => json!({ "subnet": "10.4.0.0/24" }),
             "grown" => json!({ "range": if host == 0 { "10.7.0.0/29" } else { "10.7.0.0/28" } }),
             "shared" => {

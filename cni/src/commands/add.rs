@@ -5,13 +5,17 @@
 //!    old namespace therefore never frees the new one's address.
 //! 3. The common case takes one request.
 
+use std::path::Path;
 use std::time::Duration;
 
 use api::network_config::Route;
 use api::requests::ClaimCreate;
 use ipam_types::prefix::Address;
 
-use crate::allocate::{AllocatedAddress, allocate_addresses, release_created_claims};
+use crate::add_warnings::{kubevirt_warning, unapplied_mtu_warnings};
+use crate::allocate::{
+    AllocatedAddress, allocate_addresses, fetch_existing_claims, release_created_claims,
+};
 use crate::call::CniCall;
 use crate::config::addresses::AddressConfig;
 use crate::config::{CniConfig, resolver};
@@ -22,7 +26,7 @@ use crate::pending_deletes;
 use crate::range_pools::{NetworkPoolProvisioner, network_space_name, subnet_pool_name};
 use crate::result::{AddResult, InterfaceAddress};
 use crate::shared_space::{self, gateway_taken_error, is_live_pod_allocation};
-use crate::state::{AttachmentRecord, ClaimRecord, boot_id, namespace_dir_inode};
+use crate::state::{AttachmentRecord, ClaimRecord, boot_id, namespace_dir_inode, read_node_labels};
 
 /// The timeout per request, well below that of container runtimes.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,7 +35,8 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
     let args = call.parse_cni_args()?;
     let (state_dir, server) = (config.parse_state_dir()?, config.parse_connection_config()?);
     let (network, version) = (config.network.clone(), config.version);
-    let addresses = config.parse_addresses_for_add(&args)?;
+    let interface_mtu = config.parse_interface_mtu();
+    let mut addresses = config.parse_addresses_for_add(&args)?;
     let host = HostNetworkContext::new(&state_dir, &network, server, REQUEST_TIMEOUT)?;
     let holder = AttachmentIdentity {
         network: &network,
@@ -70,7 +75,13 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
         ..ClaimCreate::default()
     });
     let names: Vec<ClaimCreate> = names.collect();
-    let claims = allocate_addresses(&host, &addresses, &names, before.is_some()).await?;
+    let claims = match add_node_labels_to_selectors(&state_dir, &mut addresses) {
+        Ok(()) => allocate_addresses(&host, &addresses, &names, before.is_some()).await?,
+        Err(unknown) if before.is_some() => {
+            fetch_existing_claims(&host, &addresses, &names, unknown).await?
+        }
+        Err(unknown) => return Err(unknown),
+    };
     let checked = async {
         let result = build_add_result(&network, &claims, &addresses)?;
         check_configured_gateways(&host, &addresses, &claims, &result).await?;
@@ -83,17 +94,12 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
             return Err(failure);
         }
     };
-    let claims_held = claims.iter().zip(&result.ips).map(|(one, ip)| ClaimRecord {
-        gateway: ip.gateway,
-        origin: one.origin.clone(),
-        ..claim_record(&one.claim)
-    });
     let record = AttachmentRecord {
         namespace: call.namespace.clone(),
         namespace_folder: namespace_dir_inode(&call.namespace),
         boot,
         labels: labels.0,
-        claims: claims_held.collect(),
+        claims: claim_records(&claims, &result, before.as_ref()),
         routes: result.routes.clone(),
         ..AttachmentRecord::new(&call.attachment, owner)
     };
@@ -104,7 +110,44 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
         return Err(CniError::from_file_error(&state_dir, &error));
     }
     host.save_responding_endpoint();
+    let held = claims.iter().map(|one| &one.claim);
+    let mut warnings = unapplied_mtu_warnings(interface_mtu, held, &result.routes);
+    let pod = args.get("K8S_POD_NAME").copied();
+    warnings.extend(kubevirt_warning(pod, &call.attachment.interface));
+    for warning in warnings {
+        crate::log_to_stderr(&format!("warning: {warning}"));
+    }
     Ok(result.to_json(version))
+}
+
+/// Applies `nodeLabels`. Fails if a label of the host is unknown, because the selectors would match every rack's pools.
+fn add_node_labels_to_selectors(
+    state_dir: &Path,
+    addresses: &mut AddressConfig,
+) -> Result<(), CniError> {
+    if !addresses.node_label_keys.is_empty() {
+        let labels = read_node_labels(state_dir, &addresses.node_label_keys)?;
+        addresses.extend_selectors(&labels);
+    }
+    Ok(())
+}
+
+/// The claims for the attachment's record. If the configuration or the host's labels have changed since an earlier ADD,
+/// only the record from `before` knows a claim's origin.
+fn claim_records(
+    claims: &[AllocatedAddress],
+    result: &AddResult,
+    before: Option<&AttachmentRecord>,
+) -> Vec<ClaimRecord> {
+    let records = claims.iter().zip(&result.ips).map(|(one, ip)| {
+        let record = claim_record(&one.claim);
+        ClaimRecord {
+            gateway: ip.gateway,
+            origin: one.origin.clone().or_else(|| before?.origin_of(&record)),
+            ..record
+        }
+    });
+    records.collect()
 }
 
 /// Checks the configured gateways that the pools do not reserve, for example after `gateway` was changed.

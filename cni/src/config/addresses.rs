@@ -15,7 +15,7 @@ use super::fields::JsonFieldReader;
 use super::limits::TopLevelRangeLimits;
 use super::range::{SubnetRange, describe_range_set};
 use super::subnet::{SubnetPoolSpec, WhereaboutsPoolSettings};
-use super::{CniConfig, flat_file, host_local, requested, resolver, whereabouts};
+use super::{CniConfig, flat_file, host_local, node_labels, requested, resolver, whereabouts};
 use crate::failure::CniError;
 use crate::version::CniVersion;
 
@@ -100,6 +100,8 @@ fn default_keep_empty_block_seconds() -> u32 {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct AddressConfig {
     pub(crate) sources: AddressSources,
+    /// The keys of `nodeLabels`. ADD extends each selector by the host's values for them.
+    pub(crate) node_label_keys: Vec<String>,
     /// Specific addresses that the pod requested.
     pub(crate) requested: Vec<Address>,
     /// Overrides the routes of the pools.
@@ -118,6 +120,15 @@ impl AddressConfig {
             AddressSources::Ranges(sets) => sets,
             AddressSources::Pools(_) | AddressSources::Blocks(_) | AddressSources::Selectors(_) => {
                 &[]
+            }
+        }
+    }
+
+    /// Makes every selector require these labels too.
+    pub(crate) fn extend_selectors(&mut self, labels: &BTreeMap<String, String>) {
+        if let AddressSources::Selectors(selectors) = &mut self.sources {
+            for selector in selectors {
+                selector.match_labels.0.extend(labels.clone());
             }
         }
     }
@@ -199,10 +210,13 @@ impl CniConfig {
         }
         let layout = WhereaboutsPoolSettings::from_ipam_section(&mut self.ipam)?;
         let (sets, limits) = self.parse_range_sets(&mut runtime)?;
-        let sources = self.parse_address_sources(sets)?;
+        let selectors: Vec<PoolSelector> = take_one_or_many(&mut self.ipam, "poolSelector")?;
+        let node_label_keys = node_labels::parse_node_label_keys(&mut self.ipam, &selectors)?;
+        let sources = self.parse_address_sources(selectors, sets)?;
         self.reject_unknown_keys()?;
         let addresses = AddressConfig {
             sources,
+            node_label_keys,
             requested,
             routes,
             dns,
@@ -226,10 +240,10 @@ impl CniConfig {
 
     fn parse_address_sources(
         &mut self,
+        selectors: Vec<PoolSelector>,
         sets: Vec<Vec<SubnetRange>>,
     ) -> Result<AddressSources, CniError> {
         let pools: Vec<PoolRef> = take_one_or_many(&mut self.ipam, "pools")?;
-        let selectors: Vec<PoolSelector> = take_one_or_many(&mut self.ipam, "poolSelector")?;
         let blocks: Vec<NodeBlock> = take_one_or_many(&mut self.ipam, "nodeBlock")?;
         let stated = [
             ("pools", !pools.is_empty()),

@@ -28,6 +28,13 @@ pub(super) fn parse_address(field: &str, text: &str) -> Result<Address, String> 
 
 /// Parses a subnet of at least four addresses.
 pub(super) fn parse_subnet(text: &str) -> Result<Prefix, String> {
+    // Calico replaces `usePodCidr` and `usePodCidrIPv6`, in any case, but only for the type `host-local`.
+    if text.to_ascii_lowercase().starts_with("usepodcidr") {
+        return Err(format!(
+            "subnet {text:?} works only with Calico and the type host-local. Keep host-local, and let ipamd give each Node \
+             its podCIDR: see the guide \"Pod CIDRs for Nodes\" (docs/guides/node-pod-cidrs.md)"
+        ));
+    }
     let subnet: Prefix = text.parse().map_err(|error| match error {
         InvalidPrefix::HostBits { canonical } => format!(
             "network {text} has host bits set: for a prefix length of {} the network address is {}",

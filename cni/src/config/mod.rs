@@ -9,6 +9,7 @@ mod fields;
 mod flat_file;
 mod host_local;
 pub(crate) mod limits;
+mod node_labels;
 pub(crate) mod range;
 mod requested;
 pub(crate) mod resolver;
@@ -177,6 +178,11 @@ impl CniConfig {
             sticky: sticky.is_some(),
             installed_keys: Some(self.installed_keys.clone()),
         })
+    }
+
+    /// The `mtu` of the plugin that creates the interface. That plugin validates the key, so an invalid value counts as absent.
+    pub(crate) fn parse_interface_mtu(&mut self) -> Option<u32> {
+        self.top_level.take("mtu").ok().flatten()
     }
 
     /// The conditions that make STATUS fail; all by default.

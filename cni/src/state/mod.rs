@@ -3,6 +3,7 @@
 //! ```text
 //! machine                          the host's random ID, generated on first use
 //! node                             the host's name, if `ipam-cni install` was given one
+//! node.json                        the host's labels, which `ipam-kube agent` or an operator writes
 //! first-install                    exists until the roll call after the first `ipam-cni install` has ended
 //! networks/NETWORK/reach.json      the connection settings of the last ADD, for the agent
 //! networks/NETWORK/endpoint        the endpoint that responded last, if it was not the first
@@ -15,6 +16,7 @@
 //! 2. Files are replaced atomically.
 
 mod host_id;
+mod node_labels;
 mod record;
 
 use std::fs::{self, File};
@@ -32,6 +34,7 @@ use crate::failure::CniError;
 pub(crate) use host_id::{
     boot_id, first_install_file_path, load_or_create_host_id, node_name_file_path,
 };
+pub(crate) use node_labels::{NODE_LABELS_FILE_NAME, read_node_labels};
 pub(crate) use record::{AttachmentRecord, ClaimRecord, namespace_dir_inode};
 
 /// How often a waiting process tries the lock of the records.

@@ -98,6 +98,12 @@ impl AttachmentRecord {
         }
     }
 
+    /// The origin that this record has for a claim, if the claim still has the recorded address.
+    pub(crate) fn origin_of(&self, claim: &ClaimRecord) -> Option<AddressOrigin> {
+        let is_same = |known: &&ClaimRecord| known.name == claim.name && known.ip() == claim.ip();
+        self.claims.iter().find(is_same)?.origin.clone()
+    }
+
     /// This process sees the directory that ADD saw, and the namespace is no longer in it.
     pub(crate) fn is_namespace_removed(&self) -> bool {
         let path = Path::new(&self.namespace);

@@ -243,6 +243,22 @@ fn invalid_address_settings_are_rejected_with_their_cause() {
             "7 ipam.nodeBlock needs ipam.pools",
         ),
         (
+            json!({ "pools": "a", "nodeLabels": ["rack"] }),
+            "7 ipam.nodeLabels needs ipam.poolSelector",
+        ),
+        (
+            json!({ "poolSelector": {}, "nodeLabels": ["rack=a"] }),
+            "7 ipam.nodeLabels has \"rack=a\", not a label key",
+        ),
+        (
+            json!({ "poolSelector": {}, "nodeLabels": { "rack": "a" } }),
+            "7 the configuration's ipam.nodeLabels: invalid type: map",
+        ),
+        (
+            json!({ "poolSelector": { "matchLabels": { "rack": "a" } }, "nodeLabels": ["rack"] }),
+            "7 the label rack is in both ipam.nodeLabels and ipam.poolSelector.matchLabels",
+        ),
+        (
             json!({ "pools": "a", "routes": [{ "dst": "10.0.0.0" }] }),
             "7 ipam.routes: dst \"10.0.0.0\" is not a CIDR",
         ),
@@ -269,6 +285,19 @@ fn invalid_address_settings_are_rejected_with_their_cause() {
         expect_plugin_error(&cni_add_env_with(&[]), &old.to_string()),
         "7 CNI version 0.2.0 does not support more than 1 address per family"
     );
+}
+
+#[test]
+fn use_pod_cidr_is_refused_with_the_guide_to_read() {
+    for ipam in [
+        json!({ "subnet": "usePodCidr" }),
+        json!({ "ranges": [[{ "subnet": "usePodCidrIPv6" }]] }),
+    ] {
+        let message = expect_plugin_error(&cni_add_env_with(&[]), &network_config_json(&ipam));
+        assert!(message.starts_with("7 "), "{message}");
+        assert!(message.contains("Keep host-local"), "{message}");
+        assert!(message.contains("node-pod-cidrs.md"), "{message}");
+    }
 }
 
 #[test]

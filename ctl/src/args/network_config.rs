@@ -31,7 +31,7 @@ pub(crate) struct NetworkConfigFlags {
     /// A resolver option for holders, such as ndots:5; may be repeated
     #[arg(long, value_name = "OPTION")]
     dns_option: Vec<String>,
-    /// MTU of the holders' interfaces
+    /// MTU that claims return to their holders. It has no effect on pods: set "mtu" in their CNI configuration
     #[arg(long, value_name = "BYTES")]
     pub(crate) mtu: Option<u32>,
     /// A parameter for holders; may be repeated

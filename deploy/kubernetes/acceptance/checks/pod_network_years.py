@@ -119,7 +119,7 @@ class Growth(Installation):
         expect(len(fillers) + len(WEB), 125, "usable addresses")
         waiting = {f"waiting-{node[-1]}": node for node in NODES}
         apply(*(pod(name, node) for name, node in waiting.items()))
-        hint = "so is the range. Delete pods, or grow it"
+        hint = "has no free /28 for this host. Grow it"
         wait("the error says how to grow", lambda: hint in kubectl("describe", "pod", "waiting-1"), PATIENCE, 1)
 
         self._follow("docs/guides/kubernetes.md", "Grow the range", 1, _with_cidr("10.244.1.0/24"))

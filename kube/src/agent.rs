@@ -1,4 +1,5 @@
 //! `ipam-kube agent`: keeps a route on this host to the blocks of every other Kubernetes node, as flannel's host-gw does.
+//! It also runs [`crate::node_labels_file`], and nothing else if it has no `--pool`.
 //!
 //! [`crate::routing`] decides which routes to change. The agent deletes only routes that it made, and replaces none that
 //! another program made. Routes stay when it exits, so that a restart interrupts no traffic.
@@ -22,6 +23,7 @@ use crate::ipamd::{self, ReloadingClient};
 use crate::kubernetes::{self, KubernetesClient, Node, Objects, Watched, record_warning};
 use crate::log::{self, LoggedProblems};
 use crate::netlink::{self, Route};
+use crate::node_labels_file::keep_node_labels_file;
 use crate::routing::RoutingSnapshot;
 
 /// How often the pool is checked for new blocks: one small read.
@@ -30,19 +32,21 @@ const POOL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const WATCH_RENEWAL_SECONDS: u32 = 290;
 
 #[derive(Debug, clap::Args)]
+// Only the routes need ipamd. Endpoints without a pool are refused, because the routes would be missing unnoticed.
+#[command(mut_arg("endpoints", |endpoints| endpoints.required(false).requires("pool")))]
 pub(crate) struct AgentArguments {
     #[command(flatten)]
     kubernetes: kubernetes::ApiServerFlags,
     #[command(flatten)]
     ipamd: ipamd::ConnectionFlags,
-    /// The parent pools of the hosts' blocks, separated by commas
-    #[arg(long, value_name = "NAME", env = "IPAM_CNI_POOL", required = true, value_delimiter = ',', value_parser = ipamd::parse_name)]
+    /// The parent pools of the hosts' blocks, separated by commas [default: keep no routes]
+    #[arg(long, value_name = "NAME", env = "IPAM_CNI_POOL", requires = "endpoints", value_delimiter = ',', value_parser = ipamd::parse_name)]
     pool: Vec<Name>,
     /// Name of this host's Node
     #[arg(long, value_name = "NAME", env = "NODE_NAME")]
     node: String,
     /// Add no routes, and delete those that the agent added earlier
-    #[arg(long)]
+    #[arg(long, requires = "pool")]
     no_routes: bool,
     /// File that records this host's blocks
     #[arg(
@@ -51,6 +55,9 @@ pub(crate) struct AgentArguments {
         default_value = "/var/lib/cni/ipam-cni/blocks.json"
     )]
     state_file: PathBuf,
+    /// File for the labels of this host's Node. ipam-cni reads node.json in its state directory [default: node.json beside --state-file]
+    #[arg(long, value_name = "FILE")]
+    labels_file: Option<PathBuf>,
 }
 
 struct RouteAgent<'a> {
@@ -82,10 +89,24 @@ struct SavedHostBlocks {
     blocks: BTreeSet<String>,
 }
 
-pub(crate) async fn run_route_agent(arguments: &AgentArguments) -> Result<()> {
+pub(crate) async fn run_agent(arguments: &AgentArguments) -> Result<()> {
+    let kubernetes = KubernetesClient::new(&arguments.kubernetes)?;
+    let default_file = arguments.state_file.with_file_name("node.json");
+    let labels_file = arguments.labels_file.as_ref().unwrap_or(&default_file);
+    let labels = keep_node_labels_file(&kubernetes, &arguments.node, labels_file);
+    if arguments.pool.is_empty() {
+        log::log_to_stderr(
+            "without --pool, this agent copies the Node's labels and keeps no routes",
+        );
+        return labels.await;
+    }
+    tokio::try_join!(labels, keep_routes(arguments, kubernetes.clone())).map(drop)
+}
+
+async fn keep_routes(arguments: &AgentArguments, kubernetes: KubernetesClient) -> Result<()> {
     let mut agent = RouteAgent {
         arguments,
-        kubernetes: KubernetesClient::new(&arguments.kubernetes)?,
+        kubernetes,
         connection: ReloadingClient::default(),
         pools: BTreeMap::new(),
         nodes: Objects::default(),

@@ -429,7 +429,7 @@ impl Controller<'_> {
                 continue;
             };
             let is_host = self.arguments.hosts.contains(address);
-            if is_host != node.label_keys.contains(label) {
+            if is_host != node.labels.get(label).is_some() {
                 let name = &node.name;
                 let labeled = self.kubernetes.set_node_label(name, label, is_host).await;
                 log::log_to_stderr(&match labeled {

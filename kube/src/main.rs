@@ -17,6 +17,7 @@ mod load_balancers;
 mod log;
 mod netlink;
 mod node_cidrs;
+mod node_labels_file;
 mod other_cni;
 mod pod_audit;
 mod pod_pool;
@@ -46,7 +47,7 @@ enum CliCommand {
     Renew(certificate::RenewArguments),
     /// Create the tenant, the pool, the bindings and the tokens that the chart needs, if they are missing
     Setup(setup::SetupArguments),
-    /// Keep a route on this host to the blocks of every other Kubernetes node
+    /// Copy the labels of this host's Node for ipam-cni and, with --pool, keep a route to the blocks of every other Kubernetes node
     Agent(agent::AgentArguments),
     /// Release the addresses and blocks of Kubernetes nodes that were deleted, and hold those of running pods
     Controller(controller::ControllerArguments),
@@ -93,7 +94,7 @@ async fn run_subcommand(command: CliCommand) -> Result<()> {
         CliCommand::Secrets(arguments) => secrets::run_secrets_hook(&arguments).await,
         CliCommand::Renew(arguments) => certificate::renew_forever(&arguments).await,
         CliCommand::Setup(arguments) => setup::run_setup_hook(&arguments).await,
-        CliCommand::Agent(arguments) => agent::run_route_agent(&arguments).await,
+        CliCommand::Agent(arguments) => Box::pin(agent::run_agent(&arguments)).await,
         CliCommand::Controller(arguments) => Box::pin(controller::run_controller(&arguments)).await,
         CliCommand::NodeCidrs(arguments) => node_cidrs::run_node_cidr_controller(&arguments).await,
         CliCommand::LoadBalancers(arguments) => {

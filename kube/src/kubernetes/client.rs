@@ -124,7 +124,7 @@ impl KubernetesClient {
 
     /// All Nodes, by a consistent read: one that is not listed did not exist at that moment.
     pub(crate) async fn nodes(&self) -> Result<Vec<Node>> {
-        self.summaries().await
+        self.summaries(Node::FIELD_SELECTOR).await
     }
 
     /// One Node, by a consistent read. It is a list, so that it needs no further permission.
@@ -137,7 +137,7 @@ impl KubernetesClient {
 
     /// The addresses of all pods, by a consistent read.
     pub(crate) async fn pod_addresses(&self) -> Result<Vec<PodAddress>> {
-        let pods: Vec<Pod> = self.summaries().await?;
+        let pods: Vec<Pod> = self.summaries(Pod::FIELD_SELECTOR).await?;
         Ok(pods.iter().flat_map(Pod::addresses).collect())
     }
 
@@ -147,9 +147,9 @@ impl KubernetesClient {
         Ok(seen)
     }
 
-    pub(super) async fn summaries<T: Summary>(&self) -> Result<Vec<T>> {
+    pub(super) async fn summaries<T: Summary>(&self, selector: &str) -> Result<Vec<T>> {
         let mut summaries = Vec::new();
-        self.list(T::FIELD_SELECTOR, |object| summaries.push(T::of(object)))
+        self.list(selector, |object| summaries.push(T::of(object)))
             .await?;
         Ok(summaries)
     }

@@ -9,6 +9,8 @@ use k8s_openapi::api::core::v1 as core;
 use kube::{Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
+use super::labels::NodeLabels;
+
 /// A page is decoded as a whole.
 pub(super) const LIST_PAGE_SIZE: u32 = 100;
 
@@ -34,7 +36,7 @@ pub(crate) trait Summary: Clone + PartialEq + Send + Sync + 'static {
 pub(crate) struct Node {
     pub(crate) name: String,
     pub(crate) uid: String,
-    pub(crate) label_keys: BTreeSet<String>,
+    pub(crate) labels: NodeLabels,
     pub(crate) internal_addresses: Vec<IpAddr>,
     pub(crate) is_ready: bool,
     pub(crate) boot_id: String,
@@ -90,7 +92,7 @@ impl Summary for Node {
         Self {
             name: metadata.name.unwrap_or_default(),
             uid: metadata.uid.unwrap_or_default(),
-            label_keys: metadata.labels.unwrap_or_default().into_keys().collect(),
+            labels: metadata.labels.into_iter().flatten().collect(),
             internal_addresses: internal.flat_map(|one| one.address.parse()).collect(),
             is_ready: conditions.any(|one| one.type_ == "Ready" && one.status == "True"),
             boot_id: status.node_info.unwrap_or_default().boot_id,

@@ -32,6 +32,7 @@ pub(crate) type Objects<T> = Arc<BTreeMap<String, T>>;
 /// The watch ends when this is dropped.
 pub(crate) struct Watched<T> {
     kubernetes: KubernetesClient,
+    field_selector: String,
     cache: watch::Receiver<Cache<T>>,
     task: JoinHandle<()>,
 }
@@ -46,9 +47,26 @@ struct Cache<T> {
 impl<T: Summary> Watched<T> {
     /// The watch is renewed, without a list, every `renewal_seconds`. That is how long a dead connection can go unnoticed.
     pub(crate) fn start(kubernetes: &KubernetesClient, renewal_seconds: u32) -> Result<Self> {
+        Self::start_selected(kubernetes, T::FIELD_SELECTOR.to_owned(), renewal_seconds)
+    }
+
+    /// Like [`Self::start`], for only the object with this name.
+    pub(crate) fn start_for_name(
+        kubernetes: &KubernetesClient,
+        name: &str,
+        renewal_seconds: u32,
+    ) -> Result<Self> {
+        Self::start_selected(kubernetes, format!("metadata.name={name}"), renewal_seconds)
+    }
+
+    fn start_selected(
+        kubernetes: &KubernetesClient,
+        field_selector: String,
+        renewal_seconds: u32,
+    ) -> Result<Self> {
         let client = kubernetes.for_watches(Duration::from_secs(renewal_seconds.into()))?;
         let config = watcher::Config::default()
-            .fields(T::FIELD_SELECTOR)
+            .fields(&field_selector)
             .page_size(LIST_PAGE_SIZE)
             .timeout(renewal_seconds);
         let (sender, cache) = watch::channel(Cache {
@@ -57,6 +75,7 @@ impl<T: Summary> Watched<T> {
         });
         Ok(Self {
             kubernetes: kubernetes.clone(),
+            field_selector,
             cache,
             task: tokio::spawn(watch_forever(Api::all(client), config, sender)),
         })
@@ -78,7 +97,9 @@ impl<T: Summary> Watched<T> {
 
     /// A new list, by a consistent read.
     pub(crate) async fn listed(&self) -> Result<Objects<T>> {
-        Ok(by_key(self.kubernetes.summaries().await?))
+        Ok(by_key(
+            self.kubernetes.summaries(&self.field_selector).await?,
+        ))
     }
 
     /// Waits until the copy has changed since the previous call.

@@ -1,9 +1,9 @@
-//! Gives Nodes without CIDRs one block of each pool.
+//! Gives Nodes without CIDRs one block of each address family, from the pools that fit them.
 //!
 //! 1. A Node's blocks are claimed atomically and set in one patch, because Kubernetes lets no family be added later.
 //! 2. The claims stay if the patch fails. The next attempt finds them.
 
-use std::slice::Chunks;
+use std::collections::VecDeque;
 
 use anyhow::{Result, bail};
 use api::problem::Code;
@@ -15,6 +15,7 @@ use ipam_types::prefix::Prefix;
 
 use super::comparison::{Comparison, assignable_ranges};
 use super::names::claim_request;
+use super::pool_choice::PoolChoice;
 use super::records::Records;
 use crate::kubernetes::{KubernetesClient, Node, Objects};
 use crate::log::log_to_stderr;
@@ -26,8 +27,10 @@ pub(super) enum Attempt {
     Assigned,
     /// The Node has changed or is gone, as its watch will show.
     Outdated,
-    /// A pool has no free block.
+    /// The Node's pools of one family have no free block.
     Exhausted(String),
+    /// The Node lacks a label of `--node-labels`, or no pool of a family has the Node's values.
+    NoPoolFits(String),
     Failed(String),
 }
 
@@ -35,11 +38,24 @@ pub(super) struct Assignment<'a> {
     pub(super) ipamd: ClusterClient<'a>,
     pub(super) kubernetes: &'a KubernetesClient,
     pub(super) nodes: &'a Objects<Node>,
+    pub(super) choice: &'a PoolChoice<'a>,
     pub(super) service_cidrs: &'a [Prefix],
 }
 
-/// A pool, and the ranges to which its claims are limited, if any.
-type Source<'a> = (&'a Pool, Option<Vec<Range>>);
+/// A pool, or a part of a pool, from which a claim may be served.
+struct Source<'a> {
+    pool: &'a Pool,
+    /// The ranges to which the claim is limited. Empty for the whole pool.
+    within: Vec<String>,
+}
+
+/// The search for a Node's block of one address family.
+struct Search<'a> {
+    /// The pools that fit the Node.
+    pools: Vec<&'a Pool>,
+    /// The sources in these pools that ipamd has not refused yet, in the order of `--pools`.
+    untried: VecDeque<&'a Source<'a>>,
+}
 
 impl<'a> Assignment<'a> {
     /// Adds the new claims to the records.
@@ -83,17 +99,25 @@ impl<'a> Assignment<'a> {
     ) -> Result<Vec<(&'a Node, Result<Vec<Claim>, Attempt>)>> {
         let comparison = self.comparison(records);
         let avoided = [&comparison.unheld(), self.service_cidrs].concat();
-        let sources = records.pools.found.iter().map(|pool| {
-            let cidrs: Vec<_> = pool.allocated_cidrs().collect();
-            (pool, assignable_ranges(&cidrs, &avoided))
-        });
-        let sources: Vec<Source<'_>> = sources.collect();
+        let pools = records.pools.found.iter();
+        let sources: Vec<_> = pools.map(|pool| sources_in(pool, &avoided)).collect();
         let requests = stream::iter(waiting).map(async |node| {
-            let is_needed = |(pool, _): &&Source<'_>| {
-                comparison.claim(&node.name, pool.status.family).is_none()
+            let mut fitting = match self.choice.fitting_pools(node) {
+                Ok(fitting) => fitting,
+                Err(reason) => return Ok((node, Err(Attempt::NoPoolFits(reason)))),
             };
-            let needed: Vec<&Source<'_>> = sources.iter().filter(is_needed).collect();
-            Ok((node, self.claim_blocks(&node.name, &needed).await?))
+            fitting.retain(|(family, _)| comparison.claim(&node.name, *family).is_none());
+            let searches = fitting.iter().map(|(_, positions)| Search {
+                pools: positions
+                    .iter()
+                    .map(|it| &records.pools.found[*it])
+                    .collect(),
+                untried: positions.iter().flat_map(|it| &sources[*it]).collect(),
+            });
+            Ok((
+                node,
+                self.claim_blocks(&node.name, searches.collect()).await?,
+            ))
         });
         requests
             .buffered(REQUESTS_IN_FLIGHT_MAX)
@@ -101,45 +125,39 @@ impl<'a> Assignment<'a> {
             .await
     }
 
-    /// One claim takes only so many ranges, so the next ones are tried when those are full.
+    /// Claims one block for each search, from the first of its sources that has one.
     async fn claim_blocks(
         &self,
         node: &str,
-        sources: &[&Source<'_>],
+        mut searches: Vec<Search<'_>>,
     ) -> Result<Result<Vec<Claim>, Attempt>> {
-        let (mut requests, mut untried) = (Vec::new(), Vec::new());
-        for (pool, ranges) in sources {
-            let mut chunks = ranges
-                .as_deref()
-                .unwrap_or_default()
-                .chunks(RANGES_PER_CLAIM_MAX);
-            let mut request = claim_request(self.ipamd.cluster, node, pool);
-            if ranges.is_some() && !limit_to_next_ranges(&mut request, &mut chunks) {
-                return Ok(Err(exhausted(pool)));
+        while !searches.is_empty() {
+            let mut requests = Vec::new();
+            for search in &searches {
+                let Some(source) = search.untried.front() else {
+                    return Ok(Err(exhausted(&search.pools)));
+                };
+                requests.push(ClaimCreate {
+                    within: source.within.clone(),
+                    ..claim_request(self.ipamd.cluster, node, source.pool)
+                });
             }
-            requests.push(request);
-            untried.push(chunks);
-        }
-        while !requests.is_empty() {
             let BatchRefusal { index, problem } =
                 match self.ipamd.claim_atomically(None, &requests).await? {
                     Ok(claims) => return Ok(Ok(claims)),
                     Err(refusal) => refusal,
                 };
-            let is_full = problem.known_code() == Some(Code::PoolExhausted);
-            let Some(index) = index.filter(|index| is_full && *index < sources.len()) else {
+            let refused = index.and_then(|index| searches.get_mut(index));
+            if !refused.is_some_and(|search| search.skip_source(problem.known_code())) {
                 return Ok(Err(Attempt::Failed(format!(
                     "ipamd refuses the claim: {problem}"
                 ))));
-            };
-            if !limit_to_next_ranges(&mut requests[index], &mut untried[index]) {
-                return Ok(Err(exhausted(sources[index].0)));
             }
         }
         Ok(Ok(Vec::new()))
     }
 
-    /// Returns the Node's CIDRs, in the order of the pools.
+    /// Returns the Node's CIDRs, in the order of the families.
     fn accept_claims(
         &self,
         records: &mut Records,
@@ -154,14 +172,16 @@ impl<'a> Assignment<'a> {
             }
             records.add_claim(&node.name, claim);
         }
-        let block = |pool: &Pool| match self
-            .comparison(records)
-            .claim(&node.name, pool.status.family)
-        {
-            Some(claim) => Ok(claim.block),
-            None => bail!("ipamd has returned no claim of pool {}", pool.name),
+        let block = |family| match self.comparison(records).claim(&node.name, family) {
+            Some(claim) if self.choice.may_keep(node, claim.block) => Ok(claim.block),
+            // The pools were changed since they were read.
+            Some(claim) => bail!(
+                "ipamd has allocated {}, which is outside the Node's pools",
+                claim.block
+            ),
+            None => bail!("ipamd has returned no {family} claim"),
         };
-        records.pools.found.iter().map(block).collect()
+        self.choice.families().into_iter().map(block).collect()
     }
 
     async fn patch(&self, node: &Node, cidrs: &[Prefix]) -> Result<Attempt> {
@@ -185,24 +205,40 @@ impl<'a> Assignment<'a> {
     }
 }
 
-/// Returns false if there are no more.
-fn limit_to_next_ranges(request: &mut ClaimCreate, chunks: &mut Chunks<'_, Range>) -> bool {
-    request.within = chunks
-        .next()
-        .into_iter()
-        .flatten()
-        .map(Range::to_string)
-        .collect();
-    !request.within.is_empty()
+impl Search<'_> {
+    /// Drops the source that ipamd has refused with this code. Returns false if the search must end with that refusal.
+    fn skip_source(&mut self, code: Option<Code>) -> bool {
+        self.untried.pop_front();
+        match code {
+            Some(Code::PoolExhausted) => true,
+            // A mismatch means that the claim exists. Another replica may have just created it in a later pool.
+            Some(Code::PoolDraining | Code::ClaimMismatch) => !self.untried.is_empty(),
+            _ => false,
+        }
+    }
+}
+
+/// The parts of a pool outside the `avoided` blocks. There are several if one claim cannot list all of their ranges.
+fn sources_in<'a>(pool: &'a Pool, avoided: &[Prefix]) -> Vec<Source<'a>> {
+    let source = |ranges: &[Range]| Source {
+        pool,
+        within: ranges.iter().map(Range::to_string).collect(),
+    };
+    let cidrs: Vec<_> = pool.allocated_cidrs().collect();
+    match assignable_ranges(&cidrs, avoided) {
+        Some(ranges) => ranges.chunks(RANGES_PER_CLAIM_MAX).map(source).collect(),
+        None => vec![source(&[])],
+    }
 }
 
 /// The message has no figures or times, so that it makes one event.
-fn exhausted(pool: &Pool) -> Attempt {
-    let (name, length) = (
-        &pool.name,
-        pool.status.default_prefix_length.unwrap_or_default(),
-    );
+fn exhausted(pools: &[&Pool]) -> Attempt {
+    let full = pools.iter().map(|pool| {
+        let length = pool.status.default_prefix_length.unwrap_or_default();
+        format!("pool {} has no free /{length}", pool.name)
+    });
     Attempt::Exhausted(format!(
-        "pool {name} has no free /{length}. See `ipamctl runbook IPAMNodeCIDRsExhausted`"
+        "{}. See `ipamctl runbook IPAMNodeCIDRsExhausted`",
+        full.collect::<Vec<_>>().join(", and ")
     ))
 }

@@ -66,19 +66,25 @@ impl<'a> Comparison<'a> {
         unheld.map(|(_, cidr)| cidr).collect()
     }
 
-    /// `may_assign` says whether a Node without CIDRs may get a block, as far as the pools and the Services are concerned.
-    pub(super) fn unused(self, may_assign: impl Fn(Prefix) -> bool) -> UnusedClaims {
+    /// `may_assign` says whether a Node without CIDRs may get a block, as far as the pools, their labels and the Services are
+    /// concerned.
+    pub(super) fn unused(self, may_assign: impl Fn(&Node, Prefix) -> bool) -> UnusedClaims {
         let (mut unused, unheld) = (UnusedClaims::default(), self.unheld());
         for claim in self.claims.values() {
             let is_taken = || unheld.iter().any(|cidr| cidr.overlaps(claim.block));
-            let is_superseded = match self.nodes.get(&claim.node).map(|it| &it.pod_cidrs[..]) {
+            let is_superseded = match self.nodes.get(&claim.node) {
                 None if !is_taken() => {
                     unused.of_deleted_nodes.push(claim.clone());
                     continue;
                 }
                 None => true,
-                Some([]) => is_taken() || !may_assign(claim.block),
-                Some(cidrs) => !cidrs.iter().any(|cidr| claim.block.contains(*cidr)),
+                Some(node) if node.pod_cidrs.is_empty() => {
+                    is_taken() || !may_assign(node, claim.block)
+                }
+                Some(node) => !node
+                    .pod_cidrs
+                    .iter()
+                    .any(|cidr| claim.block.contains(*cidr)),
             };
             unused
                 .superseded
@@ -116,6 +122,7 @@ mod tests {
     use rand::{Rng, SeedableRng};
 
     use super::*;
+    use crate::node_cidrs::pool_choice::{LabeledPool, PoolChoice};
 
     const NODE_NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
@@ -168,7 +175,7 @@ mod tests {
             claim("deleted", block("10.0.8.0/24")),
         ]);
         let (nodes, claims) = (&nodes, &claims);
-        let unused = Comparison { nodes, claims }.unused(|it| block("10.0.0.0/16").contains(it));
+        let unused = Comparison { nodes, claims }.unused(|_, it| block("10.0.0.0/16").contains(it));
         let names =
             |claims: Vec<NodeClaim>| claims.into_iter().map(|it| it.node).collect::<Vec<_>>();
         assert_eq!(names(unused.of_deleted_nodes), ["deleted"]);
@@ -178,10 +185,28 @@ mod tests {
         );
     }
 
-    /// The Nodes have any CIDRs, and ipamd any claims, as after a restore or under a second allocator.
+    /// The Nodes have any CIDRs and racks, and ipamd any claims, as after a restore or under a second allocator.
     #[test]
     fn no_claim_in_use_is_released_and_no_pod_cidr_is_assignable() {
         let pool = ["10.0.0.0/21".parse().unwrap()];
+        let rack_cidr = |rack: &str| -> Prefix {
+            let cidr = if rack == "0" {
+                "10.0.0.0/22"
+            } else {
+                "10.0.4.0/22"
+            };
+            cidr.parse().unwrap()
+        };
+        let rack_pools = ["0", "1"].map(|rack| LabeledPool {
+            name: Name::new(rack).unwrap(),
+            family: Family::IPv4,
+            cidrs: vec![rack_cidr(rack)],
+            values: Some(vec![rack.to_owned()]),
+        });
+        let choice = PoolChoice {
+            label_keys: &["rack".to_owned()],
+            pools: rack_pools.into(),
+        };
         for seed in 0..2_000 {
             let mut random = StdRng::seed_from_u64(seed);
             let (mut nodes, mut claims) = (BTreeMap::new(), Claims::new());
@@ -196,6 +221,10 @@ mod tests {
                 let is_free = |block: &Prefix| !claims.values().any(|it| it.block.overlaps(*block));
                 claims.extend(block.filter(is_free).map(|block| claim(name, block)));
             }
+            for node in nodes.values_mut() {
+                let rack = [None, Some("0"), Some("1")][random.random_range(0..3)];
+                node.labels = rack.map(|rack| ("rack", rack)).into_iter().collect();
+            }
             let comparison = |claims| Comparison {
                 nodes: &nodes,
                 claims,
@@ -204,7 +233,7 @@ mod tests {
                 let mut cidrs = nodes.values().flat_map(|node| &node.pod_cidrs);
                 cidrs.any(|cidr| range.overlaps((*cidr).into()))
             };
-            let unused = comparison(&claims).unused(|_| true);
+            let unused = comparison(&claims).unused(|node, block| choice.may_keep(node, block));
             for claim in unused.superseded.iter().chain(&unused.of_deleted_nodes) {
                 let mut own = nodes
                     .get(&claim.node)
@@ -223,6 +252,12 @@ mod tests {
                     !(may_be_assigned && is_pod_cidr(claim.block.into())),
                     "seed {seed}"
                 );
+            }
+            for node in nodes.values().filter(|it| it.pod_cidrs.is_empty()) {
+                let claim = comparison(&kept).claim(&node.name, Family::IPv4);
+                if let Some((claim, rack)) = claim.zip(node.labels.get("rack")) {
+                    assert!(rack_cidr(rack).contains(claim.block), "seed {seed}");
+                }
             }
             let ranges = assignable_ranges(&pool, &comparison(&kept).unheld());
             for range in ranges.unwrap_or(vec![pool[0].into()]) {

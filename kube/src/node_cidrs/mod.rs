@@ -6,6 +6,7 @@ mod assignment;
 mod comparison;
 mod metrics;
 mod names;
+mod pool_choice;
 mod reconciler;
 mod recording;
 mod records;
@@ -41,6 +42,9 @@ pub(crate) struct NodeCidrArguments {
     /// The cluster's pool of each address family, the primary one first. A Node gets a block of each pool's default length [default: the cluster's name]
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = ipamd::parse_name)]
     pools: Vec<Name>,
+    /// Label keys, such as rack. A Node gets its CIDRs from the first of --pools that has the Node's values for them and is not full. --pools may then list several pools of a family
+    #[arg(long, value_name = "KEY", value_delimiter = ',', value_parser = pool_choice::parse_label_key)]
+    node_labels: Vec<String>,
     /// Record the CIDRs that Nodes have and report conflicts, but assign none
     #[arg(long)]
     record_only: bool,
@@ -68,12 +72,13 @@ pub(crate) async fn run_node_cidr_controller(arguments: &NodeCidrArguments) -> R
             [] => slice::from_ref(&arguments.cluster),
             pools => pools,
         },
+        label_keys: &arguments.node_labels,
         is_record_only: arguments.record_only,
         grace: Duration::from_secs(arguments.grace_seconds.into()),
     };
     ensure!(
-        settings.pools.len() <= 2,
-        "--pools takes one pool for each address family"
+        settings.pools.len() <= 2 || !settings.label_keys.is_empty(),
+        "--pools takes one pool for each address family, unless --node-labels chooses among them"
     );
     let (kubernetes, mut connection) = (
         KubernetesClient::new(&arguments.kubernetes)?,

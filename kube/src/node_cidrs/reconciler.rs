@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::assignment::{Assignment, Attempt};
 use super::comparison::{Comparison, NodeClaim};
 use super::metrics;
+use super::pool_choice::PoolChoice;
 use super::recording::{Unrecorded, UnrecordedCidrs, record_cidrs};
 use super::records::Records;
 use super::review::Review;
@@ -26,6 +27,8 @@ use crate::reconcile::requests::{ClusterClient, REQUESTS_IN_FLIGHT_MAX};
 #[derive(Debug)]
 pub(super) struct Settings<'a> {
     pub(super) pools: &'a [Name],
+    /// The labels whose values a Node and its pools must share.
+    pub(super) label_keys: &'a [String],
     pub(super) is_record_only: bool,
     /// How long a Node must stay deleted.
     pub(super) grace: Duration,
@@ -54,6 +57,8 @@ pub(super) struct Findings {
     pub(super) conflicts: BTreeSet<Warning>,
     /// Conflicts that concern no single Node.
     pub(super) cluster_conflicts: Vec<String>,
+    /// The CIDRs whose pools are labeled for other Nodes. They are no conflicts, because ipamd holds them.
+    pub(super) label_mismatches: BTreeSet<Warning>,
     /// They stop all assignments.
     pub(super) problems: Vec<String>,
     pub(super) warnings: Vec<String>,
@@ -103,7 +108,8 @@ impl<'a> Reconciler<'a> {
             let service_cidrs = self.kubernetes.service_cidrs().await?;
             self.review = Review::new(ipamd, &records, &service_cidrs).await?;
         }
-        let mut problems = records.pool_problems(&ipamd.cluster.name);
+        let choice = &PoolChoice::new(self.settings.label_keys, &records.pools.found);
+        let mut problems = records.pool_problems(&ipamd.cluster.name, choice.label_keys);
         problems.extend(self.review.forbidden.clone());
         let closed = records.pools.found.iter().find(|pool| pool.is_closed());
         let closed = closed.map(|pool| format!("pool {} is closed after a restore", pool.name));
@@ -121,7 +127,13 @@ impl<'a> Reconciler<'a> {
         };
 
         let refusals = self
-            .release_unused(ipamd, &mut records, &nodes, service_cidrs.as_deref())
+            .release_unused(
+                ipamd,
+                &mut records,
+                &nodes,
+                choice,
+                service_cidrs.as_deref(),
+            )
             .await?;
         self.record(ipamd, &mut records, &nodes).await?;
         if let Some(service_cidrs) = &service_cidrs {
@@ -130,6 +142,7 @@ impl<'a> Reconciler<'a> {
                 ipamd,
                 kubernetes,
                 nodes,
+                choice,
                 service_cidrs,
             };
             for (node, attempt) in assignment.run(&mut records, untried).await? {
@@ -152,6 +165,7 @@ impl<'a> Reconciler<'a> {
             deferred_count: self.unrecorded.len() - conflicts.len(),
             conflicts,
             cluster_conflicts: cluster_conflicts(ipamd, &records),
+            label_mismatches: label_mismatches(choice, &nodes),
             attempts: self
                 .attempts
                 .iter()
@@ -163,7 +177,9 @@ impl<'a> Reconciler<'a> {
             assigned_elsewhere,
         };
         let refusal = report(ipamd, &records, &findings).await?;
-        findings.warnings.extend(refusal);
+        findings
+            .warnings
+            .extend(choice.unlabeled_pool_warnings().chain(refusal));
         self.records = Some(records);
         Ok(findings)
     }
@@ -207,16 +223,16 @@ impl<'a> Reconciler<'a> {
         ipamd: ClusterClient<'_>,
         records: &mut Records,
         nodes: &Objects<Node>,
+        choice: &PoolChoice<'_>,
         service_cidrs: Option<&[Prefix]>,
     ) -> Result<Vec<String>> {
         let unused = Comparison {
             nodes,
             claims: &records.claims,
         }
-        .unused(|block| {
+        .unused(|node, block| {
             service_cidrs.is_none_or(|services| {
-                records.pools.containing(block).is_some()
-                    && !services.iter().any(|it| it.overlaps(block))
+                choice.may_keep(node, block) && !services.iter().any(|it| it.overlaps(block))
             })
         });
         let mut due = self
@@ -293,6 +309,16 @@ impl<'a> Reconciler<'a> {
             });
         conflicts.collect()
     }
+}
+
+fn label_mismatches(choice: &PoolChoice<'_>, nodes: &Objects<Node>) -> BTreeSet<Warning> {
+    let warnings = nodes.values().flat_map(|node| {
+        choice.mismatches(node).into_iter().map(|message| Warning {
+            object: node.name.clone(),
+            message,
+        })
+    });
+    warnings.collect()
 }
 
 fn cluster_conflicts(ipamd: ClusterClient<'_>, records: &Records) -> Vec<String> {

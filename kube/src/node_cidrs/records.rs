@@ -75,14 +75,16 @@ impl Records {
     }
 
     /// Why the pools cannot serve Nodes until an operator changes them.
-    pub(super) fn pool_problems(&self, cluster: &Name) -> Vec<String> {
+    pub(super) fn pool_problems(&self, cluster: &Name, label_keys: &[String]) -> Vec<String> {
         let unfit = self
             .pools
             .found
             .iter()
             .enumerate()
             .filter_map(|(index, pool)| {
-                let problem = pool_problem(pool, &self.pools.found[..index], cluster)?;
+                let earlier = &self.pools.found[..index];
+                let problem = pool_problem(pool, cluster)
+                    .or_else(|| ambiguity_problem(pool, earlier, label_keys))?;
                 Some(format!("pool {} {problem}", pool.name))
             });
         self.pools.describe_missing().chain(unfit).collect()
@@ -106,17 +108,12 @@ impl Records {
     }
 }
 
-fn pool_problem(pool: &Pool, earlier: &[Pool], cluster: &Name) -> Option<String> {
+fn pool_problem(pool: &Pool, cluster: &Name) -> Option<String> {
     let (name, status) = (&pool.name, &pool.status);
     let length = status.default_prefix_length;
     let user = node_cidr_cluster(pool.manager(), pool.owner.as_ref());
     if let Some(other) = user.filter(|it| *it != cluster.as_str()) {
         Some(format!("belongs to cluster {other}"))
-    } else if let Some(other) = earlier.iter().find(|it| it.status.family == status.family) {
-        Some(format!(
-            "has the same address family as pool {}",
-            other.name
-        ))
     } else if length.is_none_or(|length| length > status.family.bits() - HOST_BITS_MIN) {
         Some(format!(
             "has no default prefix length that leaves room for pods: run `ipamctl pool edit {name} --default-length LENGTH`"
@@ -124,4 +121,34 @@ fn pool_problem(pool: &Pool, earlier: &[Pool], cluster: &Name) -> Option<String>
     } else {
         lifecycle_problem(pool)
     }
+}
+
+/// Why it is unclear which Nodes a pool is for. `earlier` are the pools before it in `--pools`.
+fn ambiguity_problem(pool: &Pool, earlier: &[Pool], label_keys: &[String]) -> Option<String> {
+    if label_keys.is_empty() {
+        // Overflow needs labels: if the flag was only forgotten, Nodes would get the CIDRs of another rack.
+        let other = earlier
+            .iter()
+            .find(|it| it.status.family == pool.status.family)?;
+        return Some(format!(
+            "has the same address family as pool {}, which needs nodeCidrs.nodeLabels (--node-labels)",
+            other.name
+        ));
+    }
+    if let parts @ [_, _, ..] = &pool.status.alias_of[..] {
+        let parts: Vec<&str> = parts.iter().map(Name::as_str).collect();
+        return Some(format!(
+            "was split, and each part has its own labels: list {} in its place",
+            parts.join(", ")
+        ));
+    }
+    let overlaps = |other: &&Pool| {
+        let mut cidrs = other.allocated_cidrs();
+        cidrs.any(|cidr| pool.allocated_cidrs().any(|own| own.overlaps(cidr)))
+    };
+    let other = earlier.iter().find(overlaps)?;
+    Some(format!(
+        "overlaps pool {}: list only one of them",
+        other.name
+    ))
 }

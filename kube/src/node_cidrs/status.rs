@@ -13,6 +13,7 @@ const NOT_AVAILABLE: &str = "CIDRNotAvailable";
 const ASSIGNMENT_FAILED: &str = "CIDRAssignmentFailed";
 const CONFLICT: &str = "CIDRConflict";
 const ASSIGNED_ELSEWHERE: &str = "CIDRAssignedElsewhere";
+const LABEL_MISMATCH: &str = "CIDRLabelMismatch";
 
 pub(super) struct Status<'a> {
     kubernetes: &'a KubernetesClient,
@@ -36,8 +37,15 @@ impl<'a> Status<'a> {
 
     pub(super) async fn show_findings(&mut self, findings: Findings) {
         let (mut starved, mut failed, mut assigned) = (BTreeSet::new(), BTreeSet::new(), 0);
+        let mut without_pool = BTreeSet::new();
         for (node, attempt) in findings.attempts {
             match attempt {
+                Attempt::NoPoolFits(message) => {
+                    _ = without_pool.insert(Warning {
+                        object: node,
+                        message,
+                    });
+                }
                 Attempt::Exhausted(message) => {
                     _ = starved.insert(Warning {
                         object: node,
@@ -75,10 +83,11 @@ impl<'a> Status<'a> {
             message: message.to_owned(),
         });
         for (reason, warnings) in [
-            (NOT_AVAILABLE, starved),
+            (NOT_AVAILABLE, &starved | &without_pool),
             (ASSIGNMENT_FAILED, failed),
             (CONFLICT, findings.conflicts),
             (ASSIGNED_ELSEWHERE, elsewhere.collect()),
+            (LABEL_MISMATCH, findings.label_mismatches),
         ] {
             self.warnings
                 .replace(self.kubernetes, reason, warnings)

@@ -123,6 +123,9 @@ secondaryNetworks:
   clusterIP: ""
   # Allow networks with "sticky": "pod". Every host may then change any claim of cni.tenant.
   sticky: false
+  # Allow networks with "nodeLabels", which choose pools by the Node's labels. Every host may then list the Nodes.
+  # See docs/guides/racks.md.
+  nodeLabels: false
 
 # For podNetwork and secondaryNetworks.
 cni:
@@ -142,6 +145,9 @@ nodeCidrs:
   tenant: default
   # The cluster's pool of each address family, the primary family first. Default: the pool with the cluster's name.
   pools: []
+  # Label keys, such as [rack]. A Node gets its CIDRs from the first of `pools` that has the Node's values for them and is not
+  # full, and waits if there is none. `pools` may then list several pools of a family. See docs/guides/racks.md.
+  nodeLabels: []
   # Record the CIDRs that Nodes have and report conflicts, but assign none.
   recordOnly: false
   # How long a Node must stay deleted before its CIDRs are released into their pool's grace period.

@@ -53,7 +53,9 @@ evict pods that work, so `statusFails` is empty.
 
 {{- if include "ipamd.hasCni" . }}
 {{- $pods := .Values.podNetwork }}
-{{- $clusterRules := ternary (list "resources: [nodes], verbs: [list, watch]" "resources: [events], verbs: [create]") list $pods.enabled }}
+{{- $watchesNodes := or $pods.enabled .Values.secondaryNetworks.nodeLabels | default false }}
+{{- $clusterRules := ternary (list "resources: [nodes], verbs: [list, watch]") list $watchesNodes }}
+{{- if $pods.enabled }}{{ $clusterRules = append $clusterRules "resources: [events], verbs: [create]" }}{{ end }}
 {{- include "ipamd.account" (dict "name" "ipamd-agent" "namespace" .Release.Namespace "clusterRules" $clusterRules "annotations" (include "ipamd.guarded" . | fromJson)) }}
 ---
 apiVersion: v1
@@ -104,7 +106,7 @@ spec:
       {{- include "ipamd.pod" . | nindent 6 }}
       {{- include "ipamd.rootOnEveryHost" . | nindent 6 }}
       serviceAccountName: ipamd-agent
-      automountServiceAccountToken: {{ $pods.enabled }}
+      automountServiceAccountToken: {{ $watchesNodes }}
       terminationGracePeriodSeconds: 5
       initContainers:
         - name: install
@@ -180,6 +182,22 @@ spec:
               add: [NET_ADMIN]
           volumeMounts:
             {{- include "ipamd.credentialMounts" . | nindent 12 }}
+            - name: state
+              mountPath: /var/lib/cni
+        {{- else if $watchesNodes }}
+        # Copies the Node's labels for the plugin. With the pod network, the container `routes` does that.
+        - name: labels
+          {{- include "ipamd.image" . | nindent 10 }}
+          command: [/usr/bin/ipam-kube]
+          args: [agent]
+          env:
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+          {{- include "ipamd.smallResources" . | nindent 10 }}
+          {{- include "ipamd.unprivileged" . | nindent 10 }}
+          volumeMounts:
             - name: state
               mountPath: /var/lib/cni
         {{- end }}

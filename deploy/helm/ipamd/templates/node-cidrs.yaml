@@ -7,6 +7,9 @@
   "resources: [namespaces], resourceNames: [kube-system], verbs: [get]"
   "apiGroups: [networking.k8s.io], resources: [servicecidrs], verbs: [list]" }}
 {{- $args := list "node-cidrs" (print "--grace-seconds=" (int $settings.deletedNodeGraceSeconds)) }}
+{{- range $settings.nodeLabels }}
+  {{- $args = append $args (print "--node-labels=" .) }}
+{{- end }}
 {{- with $settings.apiServerHost }}
   {{- $args = concat $args (list (print "--api-host=" .) (print "--api-port=" (int $settings.apiServerPort))) }}
 {{- end }}

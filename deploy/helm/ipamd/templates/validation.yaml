@@ -45,6 +45,9 @@ is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in
 {{- if and .Values.secondaryNetworks.sticky (not (and .Values.secondaryNetworks.enabled (include "ipamd.hasPreflight" .))) }}
   {{- fail "secondaryNetworks.sticky needs secondaryNetworks.enabled, and the image of 0.5.0 or later" }}
 {{- end }}
+{{- if and .Values.secondaryNetworks.nodeLabels (not (and .Values.secondaryNetworks.enabled (include "ipamd.isImageFrom070" .))) }}
+  {{- fail "secondaryNetworks.nodeLabels needs secondaryNetworks.enabled, and the image of 0.7.0 or later" }}
+{{- end }}
 {{- if and .Values.backup.continuous (not (include "ipamd.isImageFrom060" .)) }}
   {{- fail "backup.continuous needs the image of 0.6.0 or later" }}
 {{- end }}
@@ -70,7 +73,13 @@ is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in
   {{- if $pods.enabled }}
     {{- fail "nodeCidrs cannot be used with podNetwork, whose plugin does not read a Node's CIDR" }}
   {{- end }}
-{{- else if or $nodeCidrs.pools $nodeCidrs.recordOnly $nodeCidrs.apiServerHost $nodeCidrs.nodeSelector $nodeCidrs.replicas }}
+  {{- if and $nodeCidrs.nodeLabels (not (include "ipamd.isImageFrom070" .)) }}
+    {{- fail "nodeCidrs.nodeLabels needs the image of 0.7.0 or later" }}
+  {{- end }}
+  {{- if and (gt (len $nodeCidrs.pools) 2) (not $nodeCidrs.nodeLabels) }}
+    {{- fail "nodeCidrs.pools takes one pool for each address family, unless nodeCidrs.nodeLabels chooses among them" }}
+  {{- end }}
+{{- else if or $nodeCidrs.pools $nodeCidrs.nodeLabels $nodeCidrs.recordOnly $nodeCidrs.apiServerHost $nodeCidrs.nodeSelector $nodeCidrs.replicas }}
   {{- fail "nodeCidrs has a value, but nodeCidrs.cluster is empty: give this Kubernetes cluster a name" }}
 {{- end }}
 {{- $balancers := .Values.loadBalancers | default dict }}

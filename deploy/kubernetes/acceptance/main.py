@@ -33,6 +33,7 @@ from checks.pod_network import PodNetwork
 from checks.pod_network_reinstall import GrownNetwork, SecondaryNetworks
 from checks.pod_network_roll_call import RollCall
 from checks.pod_network_years import DualStack, Growth, Ipv6Only, Reinstallation, Renewal
+from checks.racks import Racks
 from checks.rendered import RenderedFirstPolicy, RenderedPodNetwork, RenderedStatefulSet
 from checks.requests import Failed, NotPossible
 from compose import Compose
@@ -52,7 +53,7 @@ SUITES = {
         ControlPlane,
         [],
         ["refusing_values", "matching_kustomize", "keeping_backups", "configuring_single_sign_on", "creating_secrets",
-         "releasing_nodes", "electing", "refusing_another_cni", "approving_values"],
+         "releasing_nodes", "electing", "refusing_another_cni", "copying_labels", "approving_values"],
     ),
     "kubectl": (
         ["--control-plane-only"],
@@ -115,7 +116,7 @@ SUITES = {
         NodeCidrs,
         [],
         ["recording", "conflicting", "sharing_a_name", "exhausting", "changing_the_plan", "releasing", "restoring",
-         "starving", "throttled", "churning"],
+         "starving", "following_racks", "overflowing", "throttled", "churning"],
     ),
     "node-cidrs-guide": (
         ["--node-cidrs", "--nodes", "4"],
@@ -130,6 +131,7 @@ SUITES = {
         ["baseline", "assigning"],
         ["idling"],
     ),
+    "racks": (["--node-cidrs", "--nodes", "4"], Racks, ["installing", "labeling_late", "moving"], ["restoring"]),
     "load-balancers": (
         DUAL_STACK_API,
         LoadBalancers,

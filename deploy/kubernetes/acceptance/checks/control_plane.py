@@ -2,6 +2,7 @@
 
 import json
 import time
+from pathlib import Path
 
 from launcher import Process, serve
 
@@ -37,7 +38,12 @@ BAD_VALUES = {
     "nodeCidrs.recordOnly=true": "nodeCidrs.cluster is empty",
     "nodeCidrs.cluster=east,nodeCidrs.apiServerPort=443": "needs nodeCidrs.apiServerHost",
     "nodeCidrs.cluster=a/b": "cluster",
-    "nodeCidrs.cluster=east,nodeCidrs.pools={a,b,c}": "pools",
+    "nodeCidrs.cluster=east,nodeCidrs.pools={a,b,c}": "unless nodeCidrs.nodeLabels chooses",
+    "nodeCidrs.nodeLabels={rack}": "nodeCidrs.cluster is empty",
+    "nodeCidrs.cluster=east,nodeCidrs.nodeLabels={rack:a}": "nodeLabels",
+    "nodeCidrs.cluster=east,nodeCidrs.nodeLabels={rack},image.tag=0.6.0": "needs the image of 0.7.0",
+    "secondaryNetworks.nodeLabels=true": "needs secondaryNetworks.enabled",
+    "secondaryNetworks.enabled=true,secondaryNetworks.nodeLabels=true,image.tag=0.6.0": "the image of 0.7.0",
     "nodeCidrs.cluster=east,external.secretName=s": "external.endpoints is empty",
     "nodeCidrs.cluster=east,external.endpoints={https://ipamd}": "https needs external.secretName",
     "nodeCidrs.cluster=east,external.endpoints={http://ipamd},backup.enabled=true": "backup does not apply",
@@ -181,6 +187,31 @@ class ControlPlane:
         refused("a host has a route to 10.244.1.0/24", *hook)
         run("ip", "route", "delete", "10.244.1.0/24")
         run(*hook)
+
+    def copying_labels(self) -> None:
+        """Without a pool, the agent keeps its Node's labels in a file, with the chart's permissions"""
+        values, file = "secondaryNetworks.enabled=true,secondaryNetworks.nodeLabels=true", self._work / "node.json"
+        agent, log = ipam_kube(self._context, values, "ipamd-agent", "agent.yaml", "agent"), self._work / "agent.log"
+        boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+
+        def label(node: str, rack: str) -> None:
+            apply({"apiVersion": "v1", "kind": "Node", "metadata": {"name": node, "labels": {"rack": rack}}})
+
+        def has_rack(rack: str) -> bool:
+            return json.loads(file.read_text()) == {"bootId": boot_id, "labels": {"rack": rack}}
+
+        label("neighbor", "z")
+        file.write_text(json.dumps({"bootId": boot_id, "labels": {"rack": "of a former Node"}}))
+        with Process(log, *agent, "--node=own", f"--labels-file={file}"):
+            wait("the file is removed", lambda: "Node own does not exist" in log.read_text() and not file.exists())
+            for rack in "ab":
+                label("own", rack)
+                wait(f"the file has rack {rack}", lambda it=rack: has_rack(it))
+            file.unlink()
+            wait("the file is written again", lambda: has_rack("b"))
+        expect(has_rack("b"), True, "that the file outlives the agent")
+        kubectl("delete", "--filename=-", stdin=render(values, "--show-only=templates/agent.yaml"))
+        kubectl("delete", "node", "own", "neighbor")
 
     def approving_values(self) -> None:
         """The API server refuses changed values until the hook has approved them"""

@@ -18,8 +18,9 @@ NODES = "/api/v1/nodes"
 class Kubernetes(ControlledCluster):
     subcommand, values, metric_prefix = "node-cidrs", "nodeCidrs.cluster=any", "ipam_node_cidr"
 
-    def join(self, name: str, *cidrs: str, finalizer: bool = False, status: Object | None = None) -> None:
+    def join(self, name: str, *cidrs: str, finalizer: bool = False, status: Object | None = None, rack: str = "") -> None:
         metadata = {"name": name, "finalizers": ["example.com/drain"] if finalizer else []}
+        metadata |= {"labels": {"rack": rack}} if rack else {}
         spec = {"podCIDR": cidrs[0], "podCIDRs": cidrs} if cidrs else {}
         self.ask("POST", NODES, {"metadata": metadata, "spec": spec, "status": status or {}})
 
@@ -34,6 +35,14 @@ class Kubernetes(ControlledCluster):
             return self.api.ask("PUT", f"{NODES}/{name}", node, seconds=60)[0] == 200
 
         wait(f"the finalizer of {name} is removed", removed)
+
+    def label(self, name: str, rack: str) -> None:
+        def labeled() -> bool:
+            node = self.ask("GET", f"{NODES}/{name}")
+            node["metadata"]["labels"] = {"rack": rack}
+            return self.api.ask("PUT", f"{NODES}/{name}", node, seconds=60)[0] == 200
+
+        wait(f"{name} is in rack {rack}", labeled)
 
     def cidrs(self) -> dict[str, list[str]]:
         return {node["metadata"]["name"]: node["spec"].get("podCIDRs", []) for node in self.ask("GET", NODES)["items"]}
@@ -62,6 +71,8 @@ class NodeHistory(threading.Thread):
         self.versions: list[tuple[int, str, list[str]]] = []
         # When each Node was first seen with CIDRs.
         self.assigned_at: dict[str, float] = {}
+        # Each Node's label `rack` in the version that first had CIDRs, with the first CIDR. The key is the Node's UID.
+        self.racks_when_assigned: dict[str, tuple[str | None, str]] = {}
         self._ended = False
         for node in listed["items"]:
             self._add("ADDED", node)
@@ -72,6 +83,8 @@ class NodeHistory(threading.Thread):
         self.versions.append((int(node["metadata"]["resourceVersion"]), f"{self._cluster.name}/{name}", cidrs))
         if cidrs:
             self.assigned_at.setdefault(name, time.monotonic())
+            rack = node["metadata"].get("labels", {}).get("rack")
+            self.racks_when_assigned.setdefault(node["metadata"]["uid"], (rack, cidrs[0]))
 
     def run(self) -> None:
         while not self._ended:

@@ -1,6 +1,7 @@
 """The node CIDR controller as a process, in two clusters without kubelets. A docstring's first line is its case's title."""
 
 import http.server
+import ipaddress
 import itertools
 import json
 import random
@@ -22,6 +23,10 @@ QUICK_RELEASE = "--grace-seconds=1"
 SHORT_GRACE = "--grace=2s"
 CHURN_NODES = 500
 RETRY_AFTER_SECONDS = 3
+BY_RACK = "--node-labels=rack"
+POOL_FLAGS = "--default-length=24 --grace=1h"
+# The pools of the cluster west while its Nodes come and go.
+CHURN_RACKS = {"a": "10.245.0.0/17", "b": "10.245.128.0/17"}
 
 
 class NodeCidrs:
@@ -237,6 +242,78 @@ class NodeCidrs:
         east.delete("c")
         east.wait_for_metrics(controller_up=1, starved_nodes=1, releases_total=1)
 
+    def following_racks(self) -> None:
+        """A Node waits for its label, keeps its CIDR when the label changes, and gets another if it returns in another rack"""
+        ipamd, east, _ = self._start_over("10.244.0.0/16", "10.245.0.0/16")
+        ipamd.create_pool("east-a", "east", "10.1.0.0/16", f"{POOL_FLAGS} --label=rack=a")
+        ipamd.create_pool("east-b", "east", "10.2.0.0/16", POOL_FLAGS)
+        backup = ipamd.back_up()
+        east.join("old", "10.244.7.0/24")
+        east.join("late")
+        east.start_controller("--pools=east-a,east-b")
+        east.wait_for_event("late", "CIDRAssignmentFailed", "needs nodeCidrs.nodeLabels")
+        east.restart_controller("--pools=east,east-a,east-b", BY_RACK)
+        east.wait_for_event("late", "CIDRNotAvailable", "the Node has no label rack")
+        east.label("late", "b")
+        east.wait_for_event("late", "CIDRNotAvailable", "no IPv4 pool of the cluster has the Node's rack=b")
+        east.wait_for_metrics(controller_up=1, recorded=1, waiting_nodes=1, starved_nodes=0)
+        expect("pool east-b lacks a label" in east.log(), True, "the warning of a pool without the label")
+        ipamd.ctl("pool edit east-b --label=rack=b")
+        expect(east.assigned("late"), ["10.2.0.0/24"], "the CIDR after the late label")
+
+        east.label("late", "a")
+        east.wait_for_event("late", "CIDRLabelMismatch", "10.2.0.0/24 is from pool east-b with rack=b, but the Node has rack=a")
+        east.wait_for_metrics(recorded=2, conflicts=0, releases_total=0)
+        for rack, expected in (("b", "10.2.0.0/24"), ("a", "10.1.0.0/24"), ("b", "10.2.0.0/24")):
+            east.delete("late")
+            east.join("late")
+            east.label("late", rack)
+            expect(east.assigned("late"), [expected], f"the CIDR after a return in rack {rack}")
+            east.wait_until_recorded(ipamd)
+        east.wait_for_metrics(releases_total=2)
+
+        ipamd.replace(*backup)
+        ipamd.wait_for_status("cluster east: reported", "2 recovered, 0 conflicts")
+        ipamd.ctl("cluster recover --end --yes")
+        east.join("new", rack="b")
+        east.wait_for_event("new", "CIDRNotAvailable", "no IPv4 pool")
+        ipamd.ctl("pool edit east-b --label=rack=b")
+        expect(east.assigned("new"), ["10.2.1.0/24"], "the CIDR once the pool has its label again")
+
+        ipamd.ctl("pool split east-a --length=17 --names=low,high")
+        ipamd.ctl("pool edit high --label=rack=c")
+        east.join("split", rack="c")
+        east.wait_for_event("split", "CIDRAssignmentFailed", "pool east-a was split")
+        east.restart_controller("--pools=east,low,high,low", BY_RACK)
+        east.wait_for_event("split", "CIDRAssignmentFailed", "pool low overlaps pool low")
+        east.restart_controller("--pools=east,low,high,east-b", BY_RACK)
+        expect(east.assigned("split"), ["10.1.128.0/24"], "the CIDR from a part of the split pool")
+        east.wait_until_recorded(ipamd)
+
+    def overflowing(self) -> None:
+        """With two replicas, a rack's Nodes fill its pools in order, skip a draining one, and need every family"""
+        ipamd, east, _ = self._start_over("10.244.0.0/16", "10.245.0.0/16")
+        pools = {"first": "10.3.0.0/24", "drained": "10.2.0.0/24", "last": "10.1.0.0/22"}
+        for name, cidr in pools.items():
+            ipamd.create_pool(name, "east", cidr, f"{POOL_FLAGS} --label=rack=a")
+        ipamd.create_pool("east-6", "east", "fd00:244::/56", "--default-length=64 --grace=1h --label=rack=a")
+        ipamd.ctl("pool drain drained")
+        ipamd.ctl("pool edit east --label=rack=b")
+        for _ in range(2):
+            east.start_controller("--pools=east,first,east-6,drained,last", BY_RACK)
+        for number, expected in enumerate(["10.3.0.0/24", *(f"10.1.{it}.0/24" for it in range(4))]):
+            east.join(f"a-{number}", rack="a")
+            ipv4, ipv6 = east.assigned(f"a-{number}")
+            expect((ipv4, ipv6[:9]), (expected, "fd00:244:"), "the CIDRs")
+        east.join("full", rack="a")
+        east.wait_for_event("full", "CIDRNotAvailable", "pool last has no free /24")
+        east.join("half", rack="b")
+        east.wait_for_event("half", "CIDRNotAvailable", "no IPv6 pool of the cluster has the Node's rack=b")
+        east.wait_for_metrics(recorded=10, waiting_nodes=2, starved_nodes=1)
+        expect(len(ipamd.held("east")), 5, "the Nodes with claims")
+        failures = east.ask("GET", "/api/v1/events?fieldSelector=reason=CIDRAssignmentFailed")["items"]
+        expect([event["message"] for event in failures], [], "failures of the slower replica")
+
     def throttled(self) -> None:
         """A request that the API server answers with 429 is repeated no sooner than `Retry-After` allows"""
         times: dict[str, list[float]] = {}
@@ -267,12 +344,14 @@ class NodeCidrs:
         expect([pause for pause in pauses if pause < RETRY_AFTER_SECONDS], [], "shorter pauses")
 
     def churning(self) -> str:
-        """500 Nodes join and leave through kills and restores: no two overlap, and nothing leaks"""
-        ipamd, east, west = self._start_over("10.244.0.0/17", "10.245.0.0/17")
+        """500 Nodes join and leave through kills and restores: no two overlap, none is in the wrong rack, and nothing leaks"""
+        ipamd, east, west = self._start_over("10.244.0.0/17", CHURN_RACKS["a"])
         ipamd.create_pool("east-6", "east", "fd00:244::/57", "--default-length=64")
-        for pool in ("east", "east-6", "west"):
+        ipamd.create_pool("west-b", "west", CHURN_RACKS["b"], f"{POOL_FLAGS} --label=rack=b")
+        ipamd.ctl("pool edit west --label=rack=a")
+        for pool in ("east", "east-6", "west", "west-b"):
             ipamd.ctl(f"pool edit {pool} {SHORT_GRACE}")
-        flags = {east: [QUICK_RELEASE, "--pools=east,east-6"], west: [QUICK_RELEASE]}
+        flags = {east: [QUICK_RELEASE, "--pools=east,east-6"], west: [QUICK_RELEASE, "--pools=west,west-b", BY_RACK]}
         print(f"churn seed {(seed := secrets.randbits(32))}", flush=True)
         histories, faults, counts = [NodeHistory(it) for it in self._clusters], random.Random(seed), [0, 0, 0]
         for cluster in self._clusters:
@@ -308,6 +387,9 @@ class NodeCidrs:
         for history in histories:
             history.end()
         wait("no block is held", lambda: all("child" in it for it in ipamd.items("allocations")), PATIENCE, 0.5)
+        for rack, cidr in histories[1].racks_when_assigned.values():
+            is_inside = rack in CHURN_RACKS and ipaddress.ip_network(cidr).subnet_of(ipaddress.ip_network(CHURN_RACKS[rack]))
+            expect(is_inside, True, f"that {cidr} is in rack {rack}")
         assigned, reuses = sum(len(it.assigned_at) for it in histories), check_no_overlap(*histories)
         expect(assigned >= CHURN_NODES and reuses > 0, True, f"{assigned} Nodes with CIDRs and {reuses} reuses")
         return "{} Nodes, {} reused CIDRs, {} kills of controllers, {} of leaders, {} restores".format(assigned, reuses, *counts)
@@ -336,7 +418,10 @@ def _delete_nodes(cluster: Kubernetes) -> None:
 
 
 def _churn(cluster: Kubernetes, choices: random.Random) -> None:
-    """Half of the Nodes join this cluster. Some leave before they have CIDRs, and some return under their name."""
+    """Half of the Nodes join this cluster. Some leave before they have CIDRs, and some return under their name.
+
+    Each Node joins in a random rack. Some get their label late, and some are relabeled at once.
+    """
     present: dict[str, bool] = {}
     finalizing: dict[str, float] = {}
     gone: list[str] = []
@@ -345,7 +430,10 @@ def _churn(cluster: Kubernetes, choices: random.Random) -> None:
         names += [gone.pop(-choices.randint(1, min(5, len(gone))))] if gone and choices.random() < 0.2 else []
         for name in names:
             present[name] = choices.random() < 0.25
-            cluster.join(name, finalizer=present[name])
+            rack = choices.choice(["", *CHURN_RACKS])
+            cluster.join(name, finalizer=present[name], rack=rack)
+            if not rack or choices.random() < 0.2:
+                cluster.label(name, choices.choice(list(CHURN_RACKS)))
         cluster.join(f"brief-{number}")
         cluster.delete(f"brief-{number}")
         while len(present) > choices.randint(30, 50):

@@ -20,6 +20,7 @@ use crate::differences::DifferenceTracker;
 use crate::kubernetes::{KubernetesClient, Node, Objects, Warning, Watched};
 use crate::log::log_to_stderr;
 use crate::reconcile::RETRY_INTERVAL;
+use crate::reconcile::cluster::name_other_cluster;
 use crate::reconcile::pools::Change;
 use crate::reconcile::requests::{ClusterClient, REQUESTS_IN_FLIGHT_MAX};
 
@@ -323,9 +324,11 @@ fn label_mismatches(choice: &PoolChoice<'_>, nodes: &Objects<Node>) -> BTreeSet<
 
 fn cluster_conflicts(ipamd: ClusterClient<'_>, records: &Records) -> Vec<String> {
     let name = &ipamd.cluster.name;
-    let conflict = |id| {
+    let conflict = |id: &String| {
         format!(
-            "another cluster with the ID {id} has claims under the name {name}. If it is gone, run `ipamctl owner release {name} --prefix`"
+            "{} has claims under the name {name}. If both are running, rename one. If it is gone, run \
+             `ipamctl owner release {name} --prefix`",
+            name_other_cluster(id)
         )
     };
     records.other_cluster_ids.iter().map(conflict).collect()

@@ -50,6 +50,10 @@ BAD_VALUES = {
     "loadBalancers.pools={a}": "loadBalancers.cluster is empty",
     "loadBalancers.cluster=east": "loadBalancers.pools is empty",
     "loadBalancers.cluster=east,loadBalancers.pools={a},nodeCidrs.cluster=east": "use east-lb",
+    "loadBalancers.cluster=east,loadBalancers.pools={a},loadBalancers.namespaces.b={x}": "namespaces has the pool b",
+    "loadBalancers.cluster=east,loadBalancers.pools={a},loadBalancers.namespaces.a={x,*}": "remove one or the other",
+    "loadBalancers.cluster=east,loadBalancers.pools={a},loadBalancers.autoAssign={b}": "autoAssign has the pool b",
+    "loadBalancers.cluster=east,loadBalancers.pools={a},loadBalancers.autoAssign={a},image.tag=0.6.0": "the image of 0.7.0",
     "loadBalancers.cluster=east,loadBalancers.pools={a},image.tag=0.5.0": "needs the image of 0.6.0",
 }
 KEPT = {"argocd.argoproj.io/sync-options": "Prune=false,Delete=false", "kustomize.toolkit.fluxcd.io/prune": "disabled"}

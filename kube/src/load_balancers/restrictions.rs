@@ -127,7 +127,11 @@ fn missing_restriction(
     let name = &base.unwrap_or(pool).name;
     let key = format!("loadBalancers.namespaces.{}", name.replace('.', "\\."));
     let selectors = selector_fields(allocation).join(" and ");
-    let mut listed = Vec::from_iter(allocation.namespaces.iter().map(String::as_str));
+    let mut listed = allocation
+        .namespaces
+        .iter()
+        .map(String::as_str)
+        .collect::<Vec<_>>();
     if listed.is_empty() || !allocation.namespace_selectors.is_empty() {
         listed.push("NAMESPACE,...");
     }
@@ -317,7 +321,7 @@ fn counterparts<'a>(
 
 /// Returns `None` if MetalLB uses the pool only on request.
 fn rank_of(their: &AddressPool) -> Option<Rank> {
-    their.is_auto_assigned.then(|| match &their.allocation {
+    their.is_auto_assigned.then_some(match &their.allocation {
         Some(allocation) if allocation.priority > 0 => Rank::Priority(allocation.priority),
         Some(_) => Rank::AllocationWithoutPriority,
         None => Rank::NoAllocation,

@@ -65,6 +65,10 @@ pub(super) struct Spec {
 
 /// A Service's `spec.ipFamilyPolicy`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(
+    clippy::enum_variant_names,
+    reason = "Kubernetes has these names, and a Service's status stores them"
+)]
 pub(super) enum FamilyPolicy {
     #[default]
     SingleStack,

@@ -85,8 +85,7 @@ fn pools(text: &str) -> ServicePools {
     let policy = Policy::new(&names, &entries, &auto_assign).unwrap();
     let all = names.iter().map(|it| {
         let (cidr, target) = match it.as_str() {
-            "main" => ("10.0.0.0/24", "main"),
-            "main-alias" => ("10.0.0.0/24", "main"),
+            "main" | "main-alias" => ("10.0.0.0/24", "main"),
             "main-child" => ("10.0.0.128/25", "main-child"),
             "other" => ("10.0.1.0/24", "other"),
             "closed" => ("10.0.2.0/24", "closed"),
@@ -185,8 +184,8 @@ fn check(pools: &str, table: &str) {
             Ok(choices) => {
                 let choices = choices
                     .iter()
-                    .map(|it| Vec::from_iter(it.iter().map(describe)).join(", "));
-                assert_eq!(Vec::from_iter(choices).join(" | "), expected, "{line}");
+                    .map(|it| it.iter().map(describe).collect::<Vec<_>>().join(", "));
+                assert_eq!(choices.collect::<Vec<_>>().join(" | "), expected, "{line}");
             }
             Err(Refusal { reason, message }) => assert!(
                 format!("{reason:?}: {message}").starts_with(expected),

@@ -123,7 +123,7 @@ fn second_switch_over_blames_no_other_allocator() {
             &[moved.clone()],
             |Decider { view, .. }| {
                 allocators
-                    .warnings(view.settings, &Vec::from_iter(view.services.values()))
+                    .warnings(view.settings, &view.services.values().collect::<Vec<_>>())
                     .len()
             },
         )
@@ -238,9 +238,9 @@ fn settle(pools: &ServicePools, manifests: &mut [Value]) {
             let changed = statuses
                 .iter()
                 .filter(|(service, status)| !service.has_status(status));
-            Vec::from_iter(
-                changed.map(|(service, status)| (service.id.clone(), service.status_patch(status))),
-            )
+            changed
+                .map(|(service, status)| (service.id.clone(), service.status_patch(status)))
+                .collect::<Vec<_>>()
         });
         if patches.is_empty() {
             return;

@@ -223,6 +223,7 @@ impl CniConfig {
     }
 }
 
-fn without_bom(bytes: &[u8]) -> &[u8] {
+/// Removes the byte order mark that some editors put at the start of a file, and that JSON does not allow.
+pub(crate) fn without_bom(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes)
 }

@@ -8,6 +8,7 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::host_id::boot_id;
+use crate::config::without_bom;
 use crate::failure::{CniError, CniErrorCode};
 
 /// The name of the file in the state directory.
@@ -44,7 +45,7 @@ pub(crate) fn read_node_labels(
         Err(error) if error.kind() == ErrorKind::NotFound => return Err(unknown("does not exist")),
         read => read.map_err(|error| CniError::from_file_error(&path, &error))?,
     };
-    let file: NodeLabelsFile = serde_json::from_slice(&bytes).map_err(|error| {
+    let file: NodeLabelsFile = serde_json::from_slice(without_bom(&bytes)).map_err(|error| {
         CniError::invalid_config(format!("{} is invalid: {error}", path.display()))
             .with_details(WRITER_HINT)
     })?;

@@ -67,6 +67,11 @@ async fn a_host_without_a_known_rack_waits_and_gets_no_address() -> Result<()> {
     write_node_file(&host, &current)?;
     ensure!(cni_add("c1", &config)? == "10.2.0.0/24");
 
+    let two_racks = r#"{"labels": {"rack": "a", "rack": "b"}}"#;
+    fs::write(host.state_dir().join("node.json"), two_racks)?;
+    let (code, message) = call_ipam_cni("ADD", "c3", &config)?.expect_error()?;
+    ensure!(code == 7 && message.contains("stated twice"), "{message}");
+
     let from_windows = "\u{feff}{\"labels\": {\"rack\": \"a\"}}\r\n";
     fs::write(host.state_dir().join("node.json"), from_windows)?;
     ensure!(cni_add("c3", &config)? == "10.1.0.0/24");

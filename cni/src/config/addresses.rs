@@ -211,7 +211,8 @@ impl CniConfig {
         let layout = WhereaboutsPoolSettings::from_ipam_section(&mut self.ipam)?;
         let (sets, limits) = self.parse_range_sets(&mut runtime)?;
         let selectors: Vec<PoolSelector> = take_one_or_many(&mut self.ipam, "poolSelector")?;
-        let node_label_keys = node_labels::parse_node_label_keys(&mut self.ipam, &selectors)?;
+        let node_label_keys =
+            node_labels::parse_node_label_keys(&self.top_level, &mut self.ipam, &selectors)?;
         let sources = self.parse_address_sources(selectors, sets)?;
         self.reject_unknown_keys()?;
         let addresses = AddressConfig {

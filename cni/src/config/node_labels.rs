@@ -9,10 +9,18 @@ use crate::failure::CniError;
 /// Returns the label keys, or an empty list if the configuration has no `nodeLabels`. `selectors` are the entries of
 /// `ipam.poolSelector`.
 pub(super) fn parse_node_label_keys(
+    top_level: &JsonFieldReader,
     ipam: &mut JsonFieldReader,
     selectors: &[PoolSelector],
 ) -> Result<Vec<String>, CniError> {
     let keys: Vec<String> = ipam.take("nodeLabels")?.unwrap_or_default();
+    // Other keys outside `ipam` belong to the main plugin, and are ignored. Without this key, the selectors would match the
+    // pools of all racks.
+    if keys.is_empty() && !selectors.is_empty() && top_level.has_nonempty_value("nodeLabels") {
+        return Err(CniError::invalid_config(
+            "nodeLabels is outside the ipam section, where it has no effect: move it beside ipam.poolSelector",
+        ));
+    }
     for key in &keys {
         if selectors.is_empty() {
             return Err(CniError::invalid_config(

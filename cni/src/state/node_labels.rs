@@ -5,6 +5,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use api::fields::Labels;
 use serde::Deserialize;
 
 use super::host_id::boot_id;
@@ -16,7 +17,7 @@ pub(crate) const NODE_LABELS_FILE_NAME: &str = "node.json";
 
 /// The hint for a missing or outdated file.
 const WRITER_HINT: &str = "On Kubernetes, `ipam-kube agent` writes the file while the host's Node exists (Helm value \
-                           secondaryNetworks.nodeLabels). On other hosts, write it yourself: {\"labels\": {\"KEY\": \"VALUE\"}}";
+                           secondaryNetworks.nodeLabels). On other hosts, write it yourself, in UTF-8: {\"labels\": {\"KEY\": \"VALUE\"}}";
 
 /// The content of `node.json`.
 #[derive(Debug, Deserialize)]
@@ -25,7 +26,7 @@ struct NodeLabelsFile {
     /// The boot during which the labels were read. A host that was switched off may have moved to another rack, so the
     /// labels end with that boot. `None` in a file that an operator wrote, which stays valid.
     boot_id: Option<String>,
-    labels: BTreeMap<String, String>,
+    labels: Labels,
 }
 
 /// The host's value for each of the `keys`. Fails with [`CniErrorCode::TryAgain`] while any value is unknown.
@@ -52,7 +53,7 @@ pub(crate) fn read_node_labels(
     if file.boot_id.is_some_and(|written| written != boot_id()) {
         return Err(unknown("is from an earlier boot"));
     }
-    let labels = keys.iter().map(|key| match file.labels.get(key) {
+    let labels = keys.iter().map(|key| match file.labels.0.get(key) {
         Some(value) => Ok((key.clone(), value.clone())),
         None => Err(CniError::new(
             CniErrorCode::TryAgain,

@@ -288,6 +288,15 @@ fn invalid_address_settings_are_rejected_with_their_cause() {
 }
 
 #[test]
+fn node_labels_outside_the_ipam_section_are_refused() {
+    let config = network_config_json(&json!({ "poolSelector": {} }));
+    let mut config: Value = serde_json::from_str(&config).unwrap();
+    config["nodeLabels"] = json!(["rack"]);
+    let message = expect_plugin_error(&cni_add_env_with(&[]), &config.to_string());
+    assert!(message.starts_with("7 nodeLabels is outside"), "{message}");
+}
+
+#[test]
 fn use_pod_cidr_is_refused_with_the_guide_to_read() {
     for ipam in [
         json!({ "subnet": "usePodCidr" }),

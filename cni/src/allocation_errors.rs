@@ -59,19 +59,25 @@ pub(crate) async fn no_node_block_error(
             "This host has {blocks_max} full blocks, the limit of nodeBlock.blocksMax."
         ));
     }
-    let advice = format!(
-        "Pool {full} has no free /{prefix_length} for this host. Grow it with `ipamctl pool resize {full}`, or with the Helm \
-         value podNetwork.cidr. Empty blocks return after {keep_empty_seconds} s (keepEmptySeconds)."
-    );
+    let mut advice = vec![format!(
+        "Pool {full} has no free /{prefix_length} for this host. Grow it with `ipamctl pool resize {full} --length LENGTH`, or \
+         with the Helm value podNetwork.cidr. An empty block returns after the keepEmptySeconds that it was created with (now \
+         {keep_empty_seconds})."
+    )];
     let pool = fetch_exhausted_pool(host, problem).await;
-    failure.with_details(if pool.is_some_and(|pool| pool.usable_only) {
-        format!(
-            "{advice} The pool has usableOnly, which keeps its first and last block from hosts: run `ipamctl pool edit \
-             {full} --usable-only false`."
-        )
-    } else {
-        advice
-    })
+    if pool.as_ref().is_some_and(|pool| pool.usable_only) {
+        advice.push(format!(
+            "The pool has usableOnly, which keeps its first and last block from hosts: run `ipamctl pool edit {full} \
+             --usable-only false`."
+        ));
+    }
+    if let Some(exclusion) = pool.as_ref().and_then(|pool| pool.exclude.first()) {
+        advice.push(format!(
+            "No host gets a block with an excluded address, such as {}: see `ipamctl pool show {full}`.",
+            exclusion.addresses
+        ));
+    }
+    failure.with_details(advice.join(" "))
 }
 
 /// The error for a selector that has the host's labels and matches no pool. The runtime should retry, because the pool of

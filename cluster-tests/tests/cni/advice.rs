@@ -89,8 +89,9 @@ async fn four_hosts_get_the_blocks_of_a_24_and_the_fifth_gets_an_empty_one() -> 
     ensure!(addresses == expected, "{addresses:?}");
 
     let (code, message) = call_ipam_cni("ADD", "c1", &hosts[4].1)?.expect_error()?;
-    let advice = "| Pool pods has no free /26 for this host. Grow it with `ipamctl pool resize pods`, or with the Helm value \
-                  podNetwork.cidr. Empty blocks return after 0 s (keepEmptySeconds).";
+    let advice = "| Pool pods has no free /26 for this host. Grow it with `ipamctl pool resize pods --length LENGTH`, or \
+                  with the Helm value podNetwork.cidr. An empty block returns after the keepEmptySeconds that it was created \
+                  with (now 0).";
     ensure!(code == 11 && message.ends_with(advice), "{message}");
 
     call_ipam_cni("DEL", "c1", &hosts[1].1)?.success()?;
@@ -122,6 +123,29 @@ async fn a_pool_that_loses_its_end_blocks_is_named_with_its_repair() -> Result<(
         message.contains("Pool renamed has no free /26") && !message.contains("usable-only"),
         "{message}"
     );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_former_broadcast_address_that_costs_a_block_is_named() -> Result<()> {
+    let cluster = TestCluster::single_node().await?;
+    create_pods_pool(&cluster, "--default-length 25")?;
+    let mut hosts = hosts_with_blocks(&cluster)?;
+    for (_, config) in &mut hosts {
+        config["ipam"]["nodeBlock"]["prefixLength"] = json!(25);
+    }
+    cni_add("c1", &hosts[0].1)?;
+    ipamctl(&cluster, "pool resize pods --length /23")?;
+    for (_, config) in &hosts[1..3] {
+        cni_add("c1", config)?;
+    }
+    let (_, message) = call_ipam_cni("ADD", "c1", &hosts[3].1)?.expect_error()?;
+    ensure!(
+        message.contains("such as 10.244.0.255") && message.contains("ipamctl pool show pods"),
+        "{message}"
+    );
+    ipamctl(&cluster, "pool edit pods --reclaim 10.244.0.255")?;
+    ensure!(cni_add("c1", &hosts[3].1)? == "10.244.0.128/23");
     Ok(())
 }
 

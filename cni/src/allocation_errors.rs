@@ -73,7 +73,7 @@ pub(crate) async fn no_node_block_error(
     }
     if let Some(exclusion) = pool.as_ref().and_then(|pool| pool.exclude.first()) {
         advice.push(format!(
-            "No host gets a block with an excluded address, such as {}: see `ipamctl pool show {full}`.",
+            "No host gets a block with an excluded address, such as {}: see `exclude` in `ipamctl pool show {full} -o yaml`.",
             exclusion.addresses
         ));
     }

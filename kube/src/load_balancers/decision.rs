@@ -13,15 +13,15 @@ use super::service::{Applied, FamilyPolicy, Holder, Service, ServiceStatus};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
-    /// The Service has it already.
+    /// The Service already has the address.
     Kept(IpAddr),
-    /// Its holder has a claim for it.
+    /// The Service's holder has a claim for the address.
     Held(IpAddr),
     Exact {
         address: IpAddr,
         pool: String,
     },
-    /// Its holder has released it, and its grace period has not ended.
+    /// The Service's holder has released the address, whose grace period has not ended.
     Returned(IpAddr),
     /// Any address of the pool.
     New {

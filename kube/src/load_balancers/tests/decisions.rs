@@ -1,4 +1,4 @@
-//! What a Service gets for its request, without a policy.
+//! Tests of the addresses that a Service gets for its request, without a policy.
 
 use super::super::assignment::Assigner;
 use super::super::metrics::CATALOG;

@@ -1,4 +1,4 @@
-//! What happens to the Services of another allocator when the controller begins to assign.
+//! Tests of the switch-over, at which the controller takes over the Services of another allocator.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

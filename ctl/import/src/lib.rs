@@ -1,16 +1,23 @@
 //! `ipamctl import`, `export`, `compare` and `cluster recover`: the commands that work with files of addresses.
 //!
 //! ```text
-//! exact formats -> read ------------------------------> facts -> plan -> apply
-//! sheets        -> read -> grid + mapping -> resolve ---^
-//!              guess, or the user ---^
+//!                  exports, Terraform states, servers' files
+//!            +---------------------------------------------------+
+//!            |                                                   v
+//! files -> read -> grid + mapping -> resolve ----------------> facts -> plan -> apply
+//!           | ^                         ^                                ^
+//!           v |                         |                                |
+//!          guess                        +---------- inventory -----------+
 //! ```
 //!
-//! - `read` knows the formats. Exports, Terraform states and servers' files yield facts, and all others a `grid` of cells.
-//! - A `mapping` says where a grid's tables are, and what their columns mean. `guess` only proposes one.
-//! - `resolve` turns the cells into facts. An address that the independent `scanner` found, and that no row has, stops it.
+//! - `read` knows the formats. Exports, Terraform states and servers' files yield facts, and all other files a `grid` of cells.
+//! - A `mapping` says where a grid's tables are, and what their columns mean. `read` takes the user's mapping, or calls `guess`
+//!   to propose one.
+//! - `inventory` has the cluster's pools and claims as plain values.
+//! - `resolve` turns the cells into facts. It reads the inventory, because the meaning of a cell can depend on the pool that has
+//!   its address. It stops the import if the independent `scanner` has found an address that no row has.
 //! - `facts` are networks, hosts, ranges and reservations, each with its line and its authority.
-//! - `plan` decides from the facts and the cluster's `inventory`. It knows no format, and does no I/O.
+//! - `plan` decides from the facts and the inventory. It knows no format, and does no I/O.
 //! - `apply` sends a plan, and reports the result of each row.
 //!
 //! `commands` connects the stages. `cluster-tests/tests/repository/layering.rs` enforces the direction of their imports.

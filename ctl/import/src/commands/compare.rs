@@ -31,7 +31,7 @@ pub async fn run(context: &Context, compare: &Compare) -> Result<(), CliError> {
         output::note(&note);
     }
     let mut inventory = Inventory::load_pools_only(client, tenant).await?;
-    let pools = inventory.pools.clone();
+    let pools = inventory.index.clone();
     let mut comparison = Comparison::new(&observed, &inventory, compare.unseen);
     if let Some((first, at)) = comparison.outside.first_key_value() {
         let count = format_address_count(comparison.outside.len());
@@ -46,7 +46,7 @@ pub async fn run(context: &Context, compare: &Compare) -> Result<(), CliError> {
             "nothing was compared: the files show no address of a pool in use".to_owned(),
         ));
     }
-    for (name, pool) in &pools {
+    for (name, pool) in pools.existing() {
         let Some(part) = comparison.take_pool(pool) else {
             continue;
         };
@@ -107,6 +107,7 @@ async fn observe<'a>(
     for reason in [SkipReason::NetworkInText, SkipReason::ScanTarget] {
         observed.networks.extend(
             rows.tables
+                .tables()
                 .skipped_text_blocks(reason)
                 .map(|it| (import.space().clone(), it)),
         );

@@ -99,7 +99,7 @@ async fn apply_all(
         reservations.extend(subnet.reservations(space, row));
         if let Some(fact) = subnet
             .interface(space, row)
-            .filter(|_| !rows.tables.has_row_for(space, subnet.prefix))
+            .filter(|_| !rows.tables.assignment().has_row_for(space, subnet.prefix))
         {
             run.apply_item(Item::Fact(fact)).await?;
         }

@@ -8,7 +8,7 @@ use ipam_types::command::Range;
 use ipam_types::name::Name;
 
 use super::slices::SlicePlacer;
-use super::tables::{TableCheck, resolve_tables, save_mapping};
+use super::tables::{ResolvedTables, TableCheck, resolve_tables, save_mapping};
 use crate::args::{Import, Task};
 use crate::facts::origin::SourceLine;
 use crate::facts::servers::ServerFacts;
@@ -18,7 +18,7 @@ use crate::inventory::pools::ImportPoolIndex;
 use crate::plan::layout::with_networks;
 use crate::read::files::{ImportInputs, StreamedFileQueue};
 use crate::read::parsed_row::ParsedRow;
-use crate::resolve::ImportTables;
+use crate::resolve::{ImportTables, TableFacts, complete_octets_from_pool};
 
 /// Rows between two updates of the progress.
 const PROGRESS_INTERVAL_ROWS: usize = 500;
@@ -40,7 +40,7 @@ pub(super) struct Input {
 pub(super) struct Rows {
     tenant: Name,
     streams: StreamedFileQueue,
-    pub(super) tables: ImportTables,
+    pub(super) tables: TableFacts,
     /// The rows so far. Those of the tables have the first numbers, and the servers' subnets the next.
     pub(super) count: usize,
 }
@@ -71,7 +71,7 @@ impl Input {
                 .note(&format!("warning: {text}; all such cells are left out"));
         }
         let (tenant, mut servers) = (context.tenant()?, files.servers);
-        let tables = ImportTables::new(
+        let mut tables = ImportTables::new(
             files.tables.tables,
             files.tables.left_out,
             import.space(),
@@ -84,7 +84,7 @@ impl Input {
         let mut rows = Rows {
             tenant: tenant.clone(),
             streams: files.streams,
-            tables,
+            tables: TableFacts::default(),
             count,
         };
         let mut leading = SlicePlacer {
@@ -95,7 +95,7 @@ impl Input {
         }
         .expand_slices(files.leading_rows)
         .await?;
-        leading.extend(rows.tables.parse_native_pool_rows(tenant));
+        leading.extend(tables.parse_native_pool_rows(tenant));
         let mut head: Vec<Item> = files.notes.into_iter().map(Item::Note).collect();
         head.extend(
             leading
@@ -110,11 +110,11 @@ impl Input {
         }
         let (mut planned, mut held_mentions) = (ImportPoolIndex::default(), Vec::new());
         let scanned = &files.scanned;
-        let has_cells = rows.tables.row_count() > 0
+        let has_cells = tables.row_count() > 0
             || import.write_mapping.is_some()
             || scanned.iter().any(|it| !it.found.is_empty());
         if has_cells {
-            for space in rows.tables.spaces() {
+            for space in tables.spaces() {
                 loader.load(space).await?;
             }
             for fact in head.iter().filter_map(Item::fact) {
@@ -122,34 +122,37 @@ impl Input {
             }
             loader.load_forced_pool().await?;
             if let Some(pool) = &import.pool {
-                rows.tables
-                    .complete_octets_from_pool(&pool.name, &loader.pools);
+                complete_octets_from_pool(&mut tables, &pool.name, &loader.pools);
             }
-            planned = resolve_tables(
-                &mut rows.tables,
+            let ResolvedTables {
+                mut assignment,
+                pools,
+                notes,
+            } = resolve_tables(
+                tables,
                 &mut head,
                 &servers,
                 loader.pools.clone(),
                 import.space(),
             );
-        }
-        if let Some(path) = &import.write_mapping {
-            save_mapping(path, &mut rows.tables, &files.tables.stops, &files.progress)
-                .inspect_err(|_| files.progress.end())?;
-        }
-        if has_cells {
+            planned = pools;
+            if let Some(path) = &import.write_mapping {
+                save_mapping(path, &mut assignment, &files.tables.stops, &files.progress)
+                    .inspect_err(|_| files.progress.end())?;
+            }
             let check = TableCheck {
                 import,
                 task,
                 loader,
                 progress: &files.progress,
-                tables: &mut rows.tables,
+                assignment: &assignment,
                 pools: &mut planned,
             };
             held_mentions = check
-                .run(scanned, &mut head)
+                .run(scanned, notes, &mut head)
                 .await
                 .inspect_err(|_| files.progress.end())?;
+            rows.tables = TableFacts::new(assignment);
         }
         Ok(Self {
             head,

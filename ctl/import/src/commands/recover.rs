@@ -1,7 +1,7 @@
 //! `ipamctl cluster recover FILE...`.
 
 use api::plural::counted;
-use client::{Client, Consistency};
+use client::{Client, Consistency, Filter};
 use ctl_core::args::{DryRun, Format};
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
@@ -61,18 +61,22 @@ pub async fn run(context: &Context, import: &Import, flags: RecoverFlags) -> Res
     let lacks_shared_pools =
         import.pool.is_none() && import.space.is_none() && !loader.load_all_spaces().await?;
     let (items, servers, pool_cells) = read_all_facts(context, import, files, &mut loader).await?;
-    let pools = loader.pools;
     for line in describe_files(&items, &servers, &recovery) {
         output::note(&line);
     }
-    let inventory = Inventory::load(client, tenant, restore_revision).await?;
+    // The loader may have read only some spaces, and from a node that lags.
+    let mut inventory = Inventory::new(loader.pools.reload(client, tenant).await?);
+    inventory
+        .load_matching_claims(client, tenant, Filter::new(), restore_revision, |_| true)
+        .await?;
+    let pools = &inventory.index;
     if import.pool.is_none() {
-        check_unread_pool_cells(&pool_cells, &inventory, &pools).map_err(CliError::File)?;
+        check_unread_pool_cells(&pool_cells, pools).map_err(CliError::File)?;
     }
     let mut allocations = Allocations::load(client, tenant).await?;
     let named = items.iter().filter_map(|it| it.fact()?.named_pool());
     let mut facts = items.iter().filter_map(Item::fact);
-    let searches_pools = !servers.is_empty() || facts.any(|it| lacks_space(it, &pools));
+    let searches_pools = !servers.is_empty() || facts.any(|it| lacks_space(it, pools));
     if searches_pools && lacks_shared_pools {
         output::note(
             "warning: this token cannot list other tenants' pools, so a row without a pool goes to a pool of this tenant; if an address is from a shared pool, write TENANT/NAME in the column pool",
@@ -86,7 +90,6 @@ pub async fn run(context: &Context, import: &Import, flags: RecoverFlags) -> Res
         recovery,
         inventory,
         allocations,
-        pools,
     };
     let mut plan = plan_recovery(
         items,
@@ -108,7 +111,7 @@ pub async fn run(context: &Context, import: &Import, flags: RecoverFlags) -> Res
         .await?;
     } else {
         apply_recovery(&mut Live { client, tenant }, client, tenant, &mut plan).await?;
-        vlans::warn_of_new_sharing(client, tenant, &plan.inventory.pools).await;
+        vlans::warn_of_new_sharing(client, tenant, plan.inventory.pools()).await;
     }
     print_recovery_report(context, &plan, import.dry_run)?;
     if let failed @ 1.. = plan.failed_count() {
@@ -155,7 +158,7 @@ async fn read_all_facts<'a>(
         }
     }
     progress.end();
-    Ok((items, servers, rows.tables.unread_pool_cells()))
+    Ok((items, servers, rows.tables.tables().unread_pool_cells()))
 }
 
 fn print_recovery_report(

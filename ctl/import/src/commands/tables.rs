@@ -19,42 +19,60 @@ use crate::plan::layout::with_networks;
 use crate::read::open::FROM_TEXT_HINT;
 use crate::read::options::WRITE_MAPPING_HINT;
 use crate::read::options::has_extension;
-use crate::resolve::ImportTables;
-use crate::resolve::coverage::AddressesLeftFree;
+use crate::resolve::{self, AddressesLeftFree, Assignment, ImportTables};
 use crate::scanner::ScannedAddresses;
 use crate::text::sanitize_names::REFUSED_ROW_NAME_PREFIX;
 
-/// Adds the networks of the tables to `head`. Returns the pools with those of all networks.
+/// The tables after their addresses are assigned, and before they are checked.
+pub(super) struct ResolvedTables {
+    pub(super) assignment: Assignment,
+    /// The existing pools, and the pools that the networks of all files will get.
+    pub(super) pools: ImportPoolIndex,
+    /// The messages for the user so far.
+    pub(super) notes: Vec<String>,
+}
+
+/// Runs the phases of `resolve` up to the assignment, and adds the networks of the tables to `head`.
 pub(super) fn resolve_tables(
-    tables: &mut ImportTables,
+    tables: ImportTables,
     head: &mut Vec<Item>,
     servers: &ServerFacts,
     pools: ImportPoolIndex,
     space: &Name,
-) -> ImportPoolIndex {
+) -> ResolvedTables {
     let pools = with_networks(pools, head.iter().filter_map(Item::fact), space);
-    let blocks = servers.subnets.iter().map(|it| it.prefix);
-    let networks = tables.resolve_networks(&pools, blocks.filter(|it| !it.is_single()).collect());
+    let blocks = servers
+        .subnets
+        .iter()
+        .map(|it| it.prefix)
+        .filter(|it| !it.is_single());
+    let mut notes = Vec::new();
+    let entries = resolve::read_entries(tables, blocks.collect(), &pools, &mut notes);
+    let networks = resolve::find_networks(&entries, &pools, &mut notes);
     let others: Vec<Fact> = servers
         .subnets
         .iter()
         .map(|it| it.network(space, 0, None))
         .collect();
     let pools = with_networks(pools, networks.iter().chain(&others), space);
-    tables.resolve_addresses(&pools);
     head.extend(networks.into_iter().map(Item::Fact));
-    pools
+    ResolvedTables {
+        assignment: resolve::assign_addresses(entries, &pools, &mut notes),
+        pools,
+        notes,
+    }
 }
 
-/// Writes the guessed mapping, and then fails with the first of the `stops` that have waited for it.
+/// Writes the guessed mapping. Then fails with the first of the `stops`, which were held back so that the user has a mapping to
+/// correct.
 pub(super) fn save_mapping(
     path: &Path,
-    tables: &mut ImportTables,
+    assignment: &mut Assignment,
     stops: &[String],
     progress: &Progress,
 ) -> Result<(), CliError> {
     let name = path.display().to_string();
-    let text = tables.written_mapping(&name);
+    let text = assignment.written_mapping(&name);
     if name == "-" {
         return Err(CliError::Usage(
             "--write-mapping needs the name of a file".to_owned(),
@@ -86,23 +104,25 @@ pub(super) struct TableCheck<'a> {
     pub(super) task: Task,
     pub(super) loader: &'a Loader<'a>,
     pub(super) progress: &'a Progress,
-    pub(super) tables: &'a mut ImportTables,
+    pub(super) assignment: &'a Assignment,
     pub(super) pools: &'a mut ImportPoolIndex,
 }
 
 impl TableCheck<'_> {
-    /// Adds the notes to `head`. Returns the mentioned addresses that would have stopped the command if they were free.
+    /// Runs the checks, and adds their notes to `head`. Returns the addresses that cells mention and that are already allocated;
+    /// they would have stopped the command if they were free.
     pub(super) async fn run(
         mut self,
         scanned: &[ScannedAddresses],
+        mut notes: Vec<String>,
         head: &mut Vec<Item>,
     ) -> Result<Vec<Fact>, CliError> {
-        let only_reads = self.task == Task::Compare;
-        let (mut stops, mut mentions) = (self.tables.unreadable_row_messages(), Vec::new());
+        let (assignment, only_reads) = (self.assignment, self.task == Task::Compare);
+        let (mut stops, mut mentions) = (resolve::unreadable_row_messages(assignment), Vec::new());
         if !only_reads {
-            stops.extend(self.tables.leasable_address_messages(self.pools));
+            stops.extend(resolve::leasable_address_messages(assignment, self.pools));
         }
-        for mut finding in self.tables.find_addresses_left_free(self.pools) {
+        for mut finding in resolve::find_addresses_left_free(assignment, self.pools) {
             mentions.extend(finding.examples.iter().filter(|_| finding.is_fatal).map(
                 |(source, space, span)| {
                     let origin = Origin {
@@ -123,11 +143,12 @@ impl TableCheck<'_> {
             let list = if finding.is_fatal {
                 &mut stops
             } else {
-                &mut self.tables.notes
+                &mut notes
             };
             list.extend(finding.message());
         }
-        let account = self.tables.account_for_addresses(
+        let account = resolve::account_for_addresses(
+            assignment,
             scanned,
             self.pools,
             self.import.report.is_some() || only_reads,
@@ -147,23 +168,21 @@ impl TableCheck<'_> {
             self.forget_blocked_subnets(head).await?;
         }
         if only_reads {
-            self.tables.notes.clear();
+            notes.clear();
         } else {
-            self.tables
-                .notes
-                .extend(self.tables.row_remarks(self.pools));
-            stops.extend(self.tables.check_plan(self.pools));
+            notes.extend(resolve::row_remarks(assignment, self.pools));
+            stops.extend(resolve::check_plan(assignment, self.pools, &mut notes));
             head.extend(account.summary.into_iter().map(Item::Note));
         }
-        self.tables.notes.splice(..0, self.tables.column_remarks());
+        notes.splice(..0, resolve::column_remarks(assignment.tables()));
         if !stops.is_empty() {
             self.print_stops(&stops);
             return Err(CliError::File(reason.to_owned()));
         }
         head.extend(account.skipped);
         // The tables of one file may have the same remarks.
-        self.tables.notes.dedup();
-        head.extend(self.tables.notes.drain(..).map(Item::Note));
+        notes.dedup();
+        head.extend(notes.into_iter().map(Item::Note));
         Ok(mentions)
     }
 
@@ -171,7 +190,7 @@ impl TableCheck<'_> {
         for stop in stops {
             self.progress.note(&format!("error: {stop}"));
         }
-        if self.tables.has_guessed_table() {
+        if self.assignment.tables().has_guessed_table() {
             self.progress.note(WRITE_MAPPING_HINT);
         }
         let are_sheets =
@@ -180,14 +199,15 @@ impl TableCheck<'_> {
             });
         if self.import.from.is_none()
             && self.import.mapping.is_none()
-            && !self.tables.has_free_text_table()
+            && !self.assignment.tables().has_free_text_table()
             && !are_sheets
         {
             self.progress.note(FROM_TEXT_HINT);
         }
     }
 
-    /// Forgets a subnet without a row if the pool around it uses its addresses: its hosts would go to that pool.
+    /// Removes the pending pool of a subnet that has no row, if the enclosing pool already has allocations in the subnet. The pool
+    /// could not be created, so the hosts would be claimed from the enclosing pool.
     async fn forget_blocked_subnets(&mut self, head: &[Item]) -> Result<(), CliError> {
         for fact in head
             .iter()
@@ -205,7 +225,7 @@ impl TableCheck<'_> {
             else {
                 continue;
             };
-            if self.tables.other_networks.contains(&block)
+            if self.assignment.is_network_of_other_file(block)
                 || self
                     .loader
                     .pools
@@ -218,11 +238,12 @@ impl TableCheck<'_> {
                 .loader
                 .list_allocations(space, "within", block.to_string())
                 .await?;
-            // Neither an earlier import of these rows nor the pool's own bounds show that it has other hosts.
+            // An allocation does not count if an earlier import of these rows made it, or if it reserves the subnet's first or last
+            // address.
             let is_in_use = |one: &Allocation| match &one.claim {
                 Some(name) => {
                     !name.as_str().starts_with(REFUSED_ROW_NAME_PREFIX)
-                        && !self.tables.has_row_for(space, one.cidr.0)
+                        && !self.assignment.has_row_for(space, one.cidr.0)
                 }
                 None => ![block.first(), block.last()]
                     .map(Prefix::single)
@@ -235,7 +256,7 @@ impl TableCheck<'_> {
         Ok(())
     }
 
-    /// An address that is allocated already cannot stay free.
+    /// Removes the addresses that the cluster has already allocated from a finding, because they will not be free.
     async fn drop_allocated_addresses(
         &self,
         finding: &mut AddressesLeftFree,

@@ -37,7 +37,7 @@ pub(crate) fn reason_to_wait_for_hosts(
 pub fn pools_of_pods(inventory: &Inventory) -> BTreeSet<String> {
     let pods = inventory.claims.values().filter(|held| held.host.is_some());
     let networks = inventory
-        .pools
+        .pools()
         .iter()
         .filter(|(_, pool)| pool.manager() == Some(Manager::Cni));
     pods.map(|held| inventory.parent_if_node_block(&held.pool))
@@ -50,7 +50,7 @@ pub fn pools_of_pods(inventory: &Inventory) -> BTreeSet<String> {
 fn pools_of_clusters(inventory: &Inventory) -> impl Iterator<Item = (&str, &str)> {
     let claims = inventory.claims.values();
     let claims = claims.filter_map(|held| Some((held.pool.as_str(), held.cluster.as_deref()?)));
-    claims.chain(inventory.pools.iter().flat_map(|(name, pool)| {
+    claims.chain(inventory.pools().iter().flat_map(|(name, pool)| {
         let listed = inventory
             .pool_and_ancestors(name)
             .flat_map(|it| &it.controllers);
@@ -69,7 +69,12 @@ pub fn pools_of_services(inventory: &Inventory) -> BTreeSet<String> {
             .pool_and_ancestors(name)
             .any(|it| !it.controllers.is_empty())
     };
-    inventory.pools.keys().filter(is_listed).cloned().collect()
+    inventory
+        .pools()
+        .keys()
+        .filter(is_listed)
+        .cloned()
+        .collect()
 }
 
 /// The Kubernetes clusters whose Nodes or Services have their addresses in the tenant.
@@ -89,7 +94,7 @@ pub fn unreported_hosts(inventory: &Inventory, state: &TenantRecovery) -> BTreeS
         .chain(pools_of_clusters(inventory))
         .filter(|(pool, _)| {
             inventory
-                .pools
+                .pools()
                 .get(*pool)
                 .map_or(state.active, Pool::is_closed)
         })
@@ -110,7 +115,7 @@ pub fn reported_pools(
     let claims = inventory.claims.values();
     let claims =
         claims.filter(|it| !it.is_from_backup || (it.host.is_some() && has_agent_reported));
-    let networks = inventory.pools.iter();
+    let networks = inventory.pools().iter();
     let networks =
         networks.filter(|(_, it)| has_agent_reported && it.manager() == Some(Manager::Cni));
     let of_clusters = pools_of_clusters(inventory).filter(|(_, it)| reporters.contains(*it));

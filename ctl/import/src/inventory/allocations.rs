@@ -63,7 +63,7 @@ impl Allocations {
     /// Forgets the pools that the inventory has lost, and the blocks of `top` in its parent.
     pub(crate) fn remove_pool_subtree(&mut self, top: &Pool, remaining: &Inventory) {
         self.0
-            .retain(|pool, _| pool.contains('/') || remaining.pools.contains_key(pool));
+            .retain(|pool, _| pool.contains('/') || remaining.pools().contains_key(pool));
         if let Some(blocks) = self.0.get_mut(&shown(top.parent.as_ref())) {
             for block in top.allocated_cidrs() {
                 blocks.remove(&block.first());

@@ -12,6 +12,8 @@ use ipam_types::name::Name;
 use ipam_types::prefix::{Address, Prefix};
 use ipam_types::view::Phase;
 
+use super::pools::ImportPoolIndex;
+
 /// The parts of a claim that are compared.
 #[derive(Debug, Clone)]
 #[expect(
@@ -48,8 +50,7 @@ pub(crate) struct ClaimSummary {
 /// The pools and claims of a tenant.
 #[derive(Debug)]
 pub struct Inventory {
-    /// By name.
-    pub pools: BTreeMap<String, Pool>,
+    pub(crate) index: ImportPoolIndex,
     pub(crate) claims: BTreeMap<String, ClaimSummary>,
     /// The blocks of the range claims, which are not among `claims`.
     pub(crate) ranges: BTreeMap<String, Prefix>,
@@ -58,18 +59,19 @@ pub struct Inventory {
 }
 
 impl Inventory {
-    /// These pools, without claims.
-    pub(crate) fn new(pools: Vec<Pool>, tenant: &Name) -> Self {
-        let pools = pools.into_iter().map(|mut pool: Pool| {
-            drop_own_tenant(pool.parent.as_mut(), tenant);
-            (pool.name.to_string(), pool)
-        });
+    /// An inventory with these pools, and without claims.
+    pub(crate) fn new(index: ImportPoolIndex) -> Self {
         Self {
-            pools: pools.collect(),
+            index,
             claims: BTreeMap::new(),
             ranges: BTreeMap::new(),
             by_address: BTreeMap::new(),
         }
+    }
+
+    /// The tenant's own pools, by name.
+    pub fn pools(&self) -> &BTreeMap<String, Pool> {
+        self.index.existing()
     }
 
     /// Adds a claim. `restore_revision` is the first revision after the restore.
@@ -97,11 +99,11 @@ impl Inventory {
 
     /// The pool that has the block, if a row names one of its aliases.
     pub(crate) fn resolve_alias(&self, named: &PoolRef, block: Prefix) -> Option<String> {
-        if named.tenant.is_some() || self.pools.contains_key(&named.name) {
+        if named.tenant.is_some() || self.pools().contains_key(&named.name) {
             return None;
         }
         let has_block = |cidr: &String| cidr.parse().is_ok_and(|cidr: Prefix| cidr.contains(block));
-        let (name, _) = self.pools.iter().find(|(_, pool)| {
+        let (name, _) = self.pools().iter().find(|(_, pool)| {
             let mut aliases = pool.status.aliases.iter();
             aliases.any(|alias| alias.name == named.name && alias.cidrs.iter().any(has_block))
         })?;
@@ -110,24 +112,24 @@ impl Inventory {
 
     /// A pool and those of its ancestors that the tenant owns, upwards.
     pub(crate) fn pool_and_ancestors(&self, pool: &str) -> impl Iterator<Item = &Pool> {
-        std::iter::successors(self.pools.get(pool), |pool| {
-            self.pools.get(&pool.parent.as_ref()?.to_string())
+        std::iter::successors(self.pools().get(pool), |pool| {
+            self.pools().get(&pool.parent.as_ref()?.to_string())
         })
     }
 
     /// Forgets a pool with everything in it.
     pub(crate) fn remove_pool_subtree(&mut self, top: &Name) {
         let names = self
-            .pools
+            .pools()
             .keys()
             .filter(|name| self.pool_and_ancestors(name).any(|it| it.name == *top));
         let gone: Vec<String> = names.cloned().collect();
         let blocks: Vec<Prefix> = gone
             .iter()
-            .flat_map(|name| &self.pools[name].status.allocated_cidrs)
+            .flat_map(|name| &self.pools()[name].status.allocated_cidrs)
             .map(|it| it.0)
             .collect();
-        self.pools.retain(|name, _| !gone.contains(name));
+        self.index.remove_pools(&gone);
         self.claims.retain(|_, claim| !gone.contains(&claim.pool));
         self.by_address.retain(|(pool, _), _| !gone.contains(pool));
         self.ranges.retain(|_, block| !blocks.contains(block));
@@ -135,7 +137,10 @@ impl Inventory {
 
     /// The pool that an operator opens for a claim's sake: for a host's block, that is the parent.
     pub(crate) fn parent_if_node_block(&self, pool: &str) -> String {
-        let block = self.pools.get(pool).filter(|pool| is_node_block_pool(pool));
+        let block = self
+            .pools()
+            .get(pool)
+            .filter(|pool| is_node_block_pool(pool));
         let parent = block.and_then(|block| block.parent.as_ref());
         parent.map_or_else(|| pool.to_owned(), PoolRef::to_string)
     }
@@ -176,13 +181,6 @@ impl ClaimSummary {
             Some(owner) => format!("{name} of {owner} at {block}"),
             None => format!("{name} at {block}"),
         }
-    }
-}
-
-/// A reference is shown as it was written, which may be with the tenant's own name.
-pub(crate) fn drop_own_tenant(pool: Option<&mut PoolRef>, tenant: &Name) {
-    if let Some(pool) = pool {
-        pool.tenant.take_if(|it| it == tenant.as_str());
     }
 }
 

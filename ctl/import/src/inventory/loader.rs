@@ -106,7 +106,7 @@ impl<'a> Loader<'a> {
             let filter = Filter::new().by("space", space.as_str());
             let page = |filter: Filter| async move { client.pool_list(tenant, &filter).await };
             let (pools, _) = collect(filter, None, page).await?;
-            self.pools.replace_space_pools(space, &pools);
+            self.pools.replace_space_pools(space, pools);
             self.loaded.insert(space.clone());
         }
         Ok(&self.pools)
@@ -203,8 +203,16 @@ impl<'a> Loader<'a> {
     }
 }
 
+impl ImportPoolIndex {
+    /// Lists the tenant's own pools in all spaces, in place of those that the index has.
+    pub(crate) async fn reload(self, client: &Client, tenant: &Name) -> Result<Self, CliError> {
+        let page = |filter| async move { client.pool_list(tenant, &filter).await };
+        Ok(self.with_own_pools(collect(Filter::new(), None, page).await?.0, tenant))
+    }
+}
+
 impl Inventory {
-    /// Lists everything. `restore_revision` is the first revision after the restore.
+    /// Lists all pools and claims of a tenant. `restore_revision` is the first revision after the restore.
     pub async fn load(
         client: &Client,
         tenant: &Name,
@@ -218,10 +226,8 @@ impl Inventory {
     }
 
     pub(crate) async fn load_pools_only(client: &Client, tenant: &Name) -> Result<Self, CliError> {
-        let page = |filter| async move { client.pool_list(tenant, &filter).await };
         Ok(Self::new(
-            collect(Filter::new(), None, page).await?.0,
-            tenant,
+            ImportPoolIndex::default().reload(client, tenant).await?,
         ))
     }
 

@@ -1,6 +1,7 @@
-//! An index of the existing and pending pools of an import, by space and block.
+//! The one model of a tenant's pools: the existing pools by name, and the blocks of existing and pending pools by space.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use api::fields::PoolRef;
 use api::requests::PoolCreate;
@@ -9,7 +10,6 @@ use ipam_types::name::Name;
 use ipam_types::prefix::{Address, Family, Prefix};
 use serde_json::{Value, json};
 
-use super::claims::drop_own_tenant;
 use super::dhcp_ranges::PoolDhcpRanges;
 use crate::facts::skip_reason::SkipReason;
 use crate::text::address::AddressSpan;
@@ -167,9 +167,12 @@ impl PoolBlock {
     }
 }
 
-/// The blocks of a tenant's pools, by space.
+/// The pools of a tenant. An import reads only the spaces that it needs, and adds the pools that it will create as pending.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ImportPoolIndex {
+    /// The tenant's own existing pools, by name. A plan clones the index to add pending pools, and shares this map.
+    existing: Arc<BTreeMap<String, Pool>>,
+    /// The innermost pool of each block, by space.
     spaces: BTreeMap<Name, BTreeMap<Prefix, PoolBlock>>,
     /// The space of each pool.
     names: BTreeMap<String, Name>,
@@ -208,11 +211,14 @@ impl ImportPoolIndex {
         // The tenant's own spaces come first, so no stand-in takes one of their names.
         for ((owner, space), pools) in by_space {
             let Some(owner) = owner else {
-                index.replace_space_pools(&space, &pools);
+                index.replace_space_pools(&space, pools);
                 continue;
             };
             let space = stand_ins.find(|it| !index.spaces.contains_key(it));
-            let (space, mut blocks) = (space.expect("a name is unused"), innermost_blocks(&pools));
+            let (space, mut blocks) = (
+                space.expect("a name is unused"),
+                innermost_blocks(pools.iter()),
+            );
             for pool in blocks.values_mut() {
                 pool.name = format!("{owner}/{}", pool.name);
                 index.names.insert(pool.name.clone(), space.clone());
@@ -259,14 +265,77 @@ impl ImportPoolIndex {
             .collect()
     }
 
-    /// Replaces the pools of a space.
-    pub(crate) fn replace_space_pools(&mut self, space: &Name, pools: &[Pool]) {
-        self.names.extend(
-            pools
-                .iter()
-                .map(|pool| (pool.name.to_string(), space.clone())),
-        );
-        self.spaces.insert(space.clone(), innermost_blocks(pools));
+    /// The tenant's own existing pools, by name.
+    pub(crate) fn existing(&self) -> &BTreeMap<String, Pool> {
+        &self.existing
+    }
+
+    /// Replaces the tenant's own pools in all spaces. The pool of `--pool` and the pools of other tenants stay.
+    pub(crate) fn with_own_pools(mut self, pools: Vec<Pool>, tenant: &Name) -> Self {
+        let spaces = self
+            .existing
+            .values()
+            .map(|it| (it.status.space.clone(), Vec::new()));
+        let mut by_space: BTreeMap<Name, Vec<Pool>> = spaces.collect();
+        self.existing = Arc::default();
+        for mut pool in pools {
+            drop_own_tenant(pool.parent.as_mut(), tenant);
+            by_space
+                .entry(pool.status.space.clone())
+                .or_default()
+                .push(pool);
+        }
+        for (space, pools) in by_space {
+            self.replace_space_pools(&space, pools);
+        }
+        self
+    }
+
+    /// Replaces the pools of a space, the pending ones too.
+    pub(crate) fn replace_space_pools(&mut self, space: &Name, pools: Vec<Pool>) {
+        let existing = Arc::make_mut(&mut self.existing);
+        if self
+            .spaces
+            .insert(space.clone(), innermost_blocks(pools.iter()))
+            .is_some()
+        {
+            existing.retain(|_, pool| pool.status.space != *space);
+        }
+        for pool in pools {
+            self.names.insert(pool.name.to_string(), space.clone());
+            existing.insert(pool.name.to_string(), pool);
+        }
+    }
+
+    /// Forgets these existing pools. Their names stay taken.
+    pub(crate) fn remove_pools(&mut self, names: &[String]) {
+        let existing = Arc::make_mut(&mut self.existing);
+        let spaces: BTreeSet<Name> = names
+            .iter()
+            .filter_map(|it| Some(existing.remove(it)?.status.space))
+            .collect();
+        for space in spaces {
+            let blocks = innermost_blocks(existing.values().filter(|it| it.status.space == space));
+            self.spaces.insert(space, blocks);
+        }
+    }
+
+    /// Adds an existing pool, or replaces the pool of that name.
+    pub(crate) fn put_pool(&mut self, pool: Pool) {
+        let (name, space) = (pool.name.to_string(), &pool.status.space);
+        let blocks = self.spaces.entry(space.clone()).or_default();
+        let parent = pool.parent.as_ref().map(ToString::to_string);
+        for (block, new) in PoolBlock::blocks_of_existing_pool(&pool) {
+            // Any other pool with the same block is a child of this pool, and stays the innermost.
+            if blocks
+                .get(&block)
+                .is_none_or(|old| old.name == name || parent.as_ref() == Some(&old.name))
+            {
+                blocks.insert(block, new);
+            }
+        }
+        self.names.insert(name.clone(), space.clone());
+        Arc::make_mut(&mut self.existing).insert(name, pool);
     }
 
     pub(crate) fn set_forced_pool(&mut self, pool: Option<&Pool>) {
@@ -462,17 +531,26 @@ impl ImportPoolIndex {
 }
 
 /// The blocks of the pools of one space.
-fn innermost_blocks(pools: &[Pool]) -> BTreeMap<Prefix, PoolBlock> {
+fn innermost_blocks<'p>(
+    pools: impl Iterator<Item = &'p Pool> + Clone,
+) -> BTreeMap<Prefix, PoolBlock> {
     // A child may have a whole CIDR of its parent.
     let mut carved = BTreeSet::new();
-    for pool in pools {
+    for pool in pools.clone() {
         let parent = pool.parent.iter().filter(|it| it.tenant.is_none());
         let cidrs = &pool.status.allocated_cidrs;
         carved.extend(parent.flat_map(|it| cidrs.iter().map(|cidr| (it.name.as_str(), cidr.0))));
     }
-    let blocks = pools.iter().flat_map(PoolBlock::blocks_of_existing_pool);
+    let blocks = pools.flat_map(PoolBlock::blocks_of_existing_pool);
     let innermost = blocks.filter(|(block, pool)| !carved.contains(&(&*pool.name, *block)));
     innermost.collect()
+}
+
+/// Removes the tenant's own name from a reference to a pool. The API returns a reference as the user wrote it.
+pub(crate) fn drop_own_tenant(pool: Option<&mut PoolRef>, tenant: &Name) {
+    if let Some(pool) = pool {
+        pool.tenant.take_if(|it| it == tenant.as_str());
+    }
 }
 
 /// The reference to the pool that has this name in the index.

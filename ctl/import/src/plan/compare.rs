@@ -114,7 +114,7 @@ impl<'a> Comparison<'a> {
             match one
                 .pool
                 .as_deref()
-                .filter(|pool| inventory.pools.contains_key(*pool))
+                .filter(|pool| inventory.pools().contains_key(*pool))
             {
                 Some(pool) => all
                     .seen

@@ -45,7 +45,7 @@ pub(super) fn lan() -> Pool {
 
 pub(super) fn index() -> ImportPoolIndex {
     let mut pools = ImportPoolIndex::default();
-    pools.replace_space_pools(&options().space, &[lan()]);
+    pools.replace_space_pools(&options().space, vec![lan()]);
     pools
 }
 
@@ -62,7 +62,7 @@ pub(super) fn claim(name: &str, host: u8, hardware: Option<u8>) -> Claim {
 }
 
 pub(super) fn inventory(claims: &[Claim]) -> Inventory {
-    let mut inventory = Inventory::new(vec![lan()], &options().tenant);
+    let mut inventory = Inventory::new(index());
     for claim in claims {
         inventory.add_claim(claim, RESTORE_REVISION);
     }

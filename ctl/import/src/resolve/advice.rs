@@ -1,21 +1,21 @@
-//! Words the remedy for a stop: a line of the mapping or, without one, a flag.
+//! Writes the advice that follows an error. The advice names a line of the mapping or, if there is no mapping, a flag.
 
-use super::ImportTables;
 use super::table::{ClassifiedTable, FaultKind, RowFault};
 use crate::mapping::field::{ColumnMeaning, Field, Usage};
 use crate::mapping::{ColumnMapping, OPEN_END};
 
-/// The number of rows that the advice to skip them lists.
+/// The maximum number of rows that the advice lists in `skip-rows`.
 const SKIPPED_ROWS_SHOWN_MAX: usize = 30;
 
 impl ClassifiedTable {
-    /// The setting that gives a column a field, to follow the verb "use".
+    /// The flag, or the setting in the mapping, that gives a column a field. The text fits after the verb "use".
     pub(super) fn column_setting(&self, column: usize, field: &str) -> String {
         let line = self.mapped_column(column).map_or(0, |it| it.line);
         let Some(at) = self.mapping.place(line) else {
             return format!("--column '{}={field}'", self.grid.flag_name(column));
         };
-        // A column that keeps its meaning only loses the precautions.
+        // `--column` implies `literal`, which drops the precautions. A mapping must state it wherever the field alone would not
+        // help.
         let needs_literal = field != "ignore"
             && field.parse().is_ok_and(|it: Field| {
                 let has_words = self
@@ -35,7 +35,7 @@ impl ClassifiedTable {
         format!("field = \"{field}\"{literal} ({at})")
     }
 
-    /// The same for a key of the whole table.
+    /// A setting of the whole table, with its place in the mapping. The text fits after the verb "use".
     pub(super) fn table_setting(&self, setting: &str) -> String {
         match self.mapping.place(0) {
             Some(at) => format!("{setting} (below {at})"),
@@ -43,7 +43,7 @@ impl ClassifiedTable {
         }
     }
 
-    /// A clause that offers to leave out the rows in these lines; empty if no mapping can.
+    /// A clause that tells the user how to leave out the rows in these lines. It is empty if no mapping can describe the table.
     pub(super) fn skipping_advice(&self, lines: &[u64]) -> String {
         if self.mapping.file.is_empty() {
             return self
@@ -83,7 +83,7 @@ impl ClassifiedTable {
         Some(&self.mapping.columns[found.ok()?])
     }
 
-    /// The setting that keeps a column as it is read, without its addresses.
+    /// The setting that leaves the addresses in a column free. A column of text keeps its field, and any other column is ignored.
     pub(super) fn setting_without_addresses(&self, column: usize) -> String {
         let kept = self.mapped_column(column).map(|it| &it.field).filter(|it| {
             self.native.is_none()
@@ -93,7 +93,7 @@ impl ClassifiedTable {
         self.column_setting(column, &kept.map_or("ignore".to_owned(), Field::to_string))
     }
 
-    /// The sentence after a fault that the rows in these lines share.
+    /// The advice for a fault that the rows in these lines share.
     pub(super) fn fault_advice(&self, fault: &RowFault, lines: &[u64]) -> String {
         let (skip, at) = (
             self.skipping_advice(lines),
@@ -135,7 +135,7 @@ impl ClassifiedTable {
                 let replace = line.map(|at| {
                     format!(", or rewrite such cells with replace = {{ \"OLD\" = \"NEW\" }} ({at})")
                 });
-                // Ignoring the rows' own addresses would drop them all.
+                // Do not advise ignoring the column of the rows' own addresses, because that would drop every row.
                 let ignore = fault
                     .column
                     .filter(|_| !is_own)
@@ -147,19 +147,5 @@ impl ClassifiedTable {
                 )
             }
         }
-    }
-}
-
-impl ImportTables {
-    pub(super) fn skipping_advice(&self, row: u32) -> String {
-        self.table_of(row)
-            .skipping_advice(&[self.location(row).line])
-    }
-
-    /// Whether a mapping could describe a table that has none.
-    pub(crate) fn has_guessed_table(&self) -> bool {
-        self.tables
-            .iter()
-            .any(|it| it.mapping.at.is_none() && !it.mapping.file.is_empty())
     }
 }

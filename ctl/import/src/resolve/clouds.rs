@@ -3,54 +3,51 @@
 use ipam_types::prefix::{Family, address_number, address_of_number};
 
 use super::row_addresses::{AddressRole, RowAddressSpan};
-use super::table::{ClassifiedTable, RowCells};
+use super::table::RowCells;
 use crate::text::address::AddressSpan;
 use crate::text::status_words::is_aws_id;
 use crate::text::words::normalize_heading;
 
-impl ClassifiedTable {
-    /// The provider's addresses, if the row is a subnet of a cloud.
-    pub(super) fn provider_reserved_addresses(
-        &self,
-        cells: &RowCells<'_>,
-        own: RowAddressSpan,
-    ) -> Option<RowAddressSpan> {
-        let (family, heading) = (
-            Family::of(own.span.first),
-            normalize_heading(&self.columns.columns[own.column].heading),
-        );
-        let [first, last] = [own.span.first, own.span.last].map(address_number);
-        let is_aws = cells
-            .non_empty()
-            .any(|(_, cell)| is_aws_id(cell) && cell.to_lowercase().starts_with("subnet-"));
-        let is_azure = matches!(heading.as_str(), "addressprefix" | "addressprefixes")
-            && (self.grid.file.ends_with("subnets")
-                || cells
-                    .non_empty()
-                    .any(|(_, cell)| cell.contains("/subnets/")));
-        let is_google = heading == "ipcidrrange"
-            && cells
+/// The addresses that the provider keeps in the network `own`, if the row is a subnet of a cloud.
+pub(super) fn provider_reserved_addresses(
+    cells: &RowCells<'_>,
+    own: RowAddressSpan,
+) -> Option<RowAddressSpan> {
+    let (family, heading) = (
+        Family::of(own.span.first),
+        normalize_heading(&cells.column(own.column).heading),
+    );
+    let [first, last] = [own.span.first, own.span.last].map(address_number);
+    let is_aws = cells
+        .non_empty()
+        .any(|(_, cell)| is_aws_id(cell) && cell.to_lowercase().starts_with("subnet-"));
+    let is_azure = matches!(heading.as_str(), "addressprefix" | "addressprefixes")
+        && (cells.table.grid.file.ends_with("subnets")
+            || cells
                 .non_empty()
-                .any(|(at, _)| self.columns.columns[at].heading == "gatewayAddress");
-        if !(is_aws || is_azure || is_google)
-            || last - first < 7
-            || self.blocks_are_claims(own.column)
-        {
-            return None;
-        }
-        let numbers = if is_google {
-            [last - 1; 2]
-        } else {
-            [first + 1, first + 3]
-        };
-        let [first, last] = numbers.map(|number| address_of_number(family, number));
-        Some(RowAddressSpan {
-            role: AddressRole::Reserved,
-            span: AddressSpan {
-                first: first?,
-                last: last?,
-            },
-            ..own
-        })
+                .any(|(_, cell)| cell.contains("/subnets/")));
+    let is_google = heading == "ipcidrrange"
+        && cells
+            .non_empty()
+            .any(|(at, _)| cells.column(at).heading == "gatewayAddress");
+    if !(is_aws || is_azure || is_google)
+        || last - first < 7
+        || cells.table.blocks_are_claims(own.column)
+    {
+        return None;
     }
+    let numbers = if is_google {
+        [last - 1; 2]
+    } else {
+        [first + 1, first + 3]
+    };
+    let [first, last] = numbers.map(|number| address_of_number(family, number));
+    Some(RowAddressSpan {
+        role: AddressRole::Reserved,
+        span: AddressSpan {
+            first: first?,
+            last: last?,
+        },
+        ..own
+    })
 }

@@ -19,23 +19,24 @@ pub(super) struct TableColumn {
     pub(super) usage: Usage,
     pub(super) is_literal: bool,
     pub(super) heading: String,
-    /// Its heading usually has this meaning.
+    /// Whether the heading is a known one, and has the same meaning as the column's field.
     pub(super) has_known_heading: bool,
     /// The heading as the key of a label.
     pub(super) key: String,
     pub(super) content: ColumnStatistics,
-    /// Its networks, if it may also have hosts but has no more of those.
+    /// The networks in the column, if it has networks and also hosts with masks, but no more hosts than networks. Otherwise the set
+    /// is empty. A host outside these networks is probably a mistyped network.
     pub(super) networks: HashSet<Prefix>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct TableColumns {
     pub(super) columns: Vec<TableColumn>,
-    /// The mapped columns from left to right, but the fallbacks last.
+    /// The indexes of the mapped columns from left to right, except that the columns with `fallback` come last.
     pub(super) order: Vec<usize>,
     /// The columns with the first and the last address of each range.
     pub(super) pairs: Vec<(usize, usize)>,
-    /// Columns of hosts, each with a column of names, masks or MAC addresses that is only for it.
+    /// Pairs of a column of hosts and its companion: a column of names, masks or MAC addresses that applies only to those hosts.
     companions: Vec<(usize, usize)>,
 }
 
@@ -137,7 +138,7 @@ impl TableColumns {
                 Some(format!("no column has {other}"))
             }
             Count if !self.has_column_meaning(&Address) => Some("no column has cidr".to_owned()),
-            // Only the user can correct a field.
+            // Refuse only a field that the user has stated. A guessed field without addresses does no harm.
             Address | Network | Parent | Gateway if mapped.is_literal || mapped.line > 0 => {
                 (content.has_only_words() && self.columns.iter().any(|it| it.content.addresses > 0))
                     .then(|| "no addresses".to_owned())
@@ -165,13 +166,13 @@ impl TableColumns {
         (0..self.columns.len()).filter(|at| meanings.contains(&self.columns[*at].meaning))
     }
 
-    /// A row may have more cells than the table has columns.
+    /// The meaning of a column. A cell beyond the table's last column has the meaning `Unknown`.
     pub(super) fn meaning(&self, column: usize) -> &ColumnMeaning {
         let column = self.columns.get(column);
         column.map_or(&ColumnMeaning::Unknown, |it| &it.meaning)
     }
 
-    /// The column with this meaning that is only for the hosts in `column`.
+    /// The column with this meaning that applies only to the hosts in `column`.
     pub(super) fn companion(&self, column: usize, meaning: &ColumnMeaning) -> Option<usize> {
         let mut own = self.companions.iter().filter(|(hosts, _)| *hosts == column);
         own.find(|(_, at)| self.columns[*at].meaning == *meaning)
@@ -182,8 +183,8 @@ impl TableColumns {
         self.companions.iter().any(|(_, at)| *at == column)
     }
 
-    /// The column that names the hosts in `column`, if others have other names. Under a repeated heading, it is where the first
-    /// hosts have theirs.
+    /// The column with the names of the hosts in `column`, if each column of hosts has its own names. In `IP, Name, IP, Name`, the
+    /// second column of names is as far from its hosts as the first one is.
     pub(super) fn name_column_of(&self, column: usize) -> Option<usize> {
         self.companion(column, &ColumnMeaning::Name).or_else(|| {
             let mut earlier = self.columns[..column].iter();
@@ -195,7 +196,8 @@ impl TableColumns {
         })
     }
 
-    /// Columns belong together if they alternate, as in `LAN IP, LAN MAC, WLAN IP, WLAN MAC`.
+    /// Finds the companions of each column of hosts. Columns belong together if they alternate, as in `LAN IP, LAN MAC, WLAN IP,
+    /// WLAN MAC`.
     fn find_companions(&mut self) {
         let hosts: Vec<usize> = self
             .indexes_with(&[ColumnMeaning::Address, ColumnMeaning::Other])
@@ -223,7 +225,7 @@ impl TableColumns {
 }
 
 impl TableColumn {
-    /// The network of a gateway with a length, if its networks are written so.
+    /// Turns a gateway with a length, such as `10.0.0.1/24`, into its network, if the column has the field `network-gateway`.
     pub(super) fn as_network(&self, item: AddressItem) -> AddressItem {
         match item {
             AddressItem::Host(_, Some(block))
@@ -235,7 +237,7 @@ impl TableColumn {
         }
     }
 
-    /// Whether its cells need not confirm its meaning.
+    /// Whether the user or a known heading gives the column its meaning, so that the cells need not confirm it.
     pub(super) fn is_certain(&self) -> bool {
         self.is_literal || self.has_known_heading
     }

@@ -5,7 +5,7 @@ use ipam_types::prefix::Address;
 
 use super::columns::TableColumn;
 use super::row_addresses::RowAddressSpan;
-use super::table::{ClassifiedTable, RowCells, RowFault};
+use super::table::{RowCells, RowFault};
 use crate::mapping::field::ColumnMeaning;
 use crate::mapping::vocabulary::EXTRA_INTERFACE_KEYWORDS;
 use crate::text::address::{self, AddressItem, AddressSpan};
@@ -13,116 +13,111 @@ use crate::text::formula_escape::is_month;
 use crate::text::sanitize_names::has_foreign_letters;
 use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
 
-impl ClassifiedTable {
-    /// Fails if a cell in or beside a column of addresses was converted.
-    pub(super) fn require_unconverted_cells(&self, row: usize) -> Result<(), RowFault> {
-        let (cells, columns) = (self.grid.cells(row), &self.columns.columns);
-        if self.native.is_some() || !self.is_hand_written() {
-            return Ok(());
-        }
-        for (at, (cell, column)) in cells.iter().zip(columns).enumerate() {
-            let is_beside = || {
-                let mut near = columns[at.saturating_sub(1)..].iter().take(2 + at.min(1));
-                column.meaning == ColumnMeaning::Unknown && near.any(is_address_column)
-            };
-            let what = match detect_cell_conversion(cell) {
-                Some(what) if is_address_column(column) => what,
-                Some(what @ CONVERTED_TO_ERROR) if is_beside() && *cell != "#N/A" => what,
-                Some(what @ CONVERTED_TO_NUMBER)
-                    if column.meaning == ColumnMeaning::Unknown
-                        && resembles_row_address(cell, &cells) =>
-                {
-                    what
-                }
-                _ => continue,
-            };
-            let heading = &column.heading;
-            let text = format!(
-                "column {heading:?} has {cell}, {what} in place of an address; format the cell as text"
-            );
-            return Err(RowFault::new(at, text));
-        }
-        Ok(())
+/// Fails if a spreadsheet has converted a cell in or beside a column of addresses to a number, a date or an error.
+pub(super) fn require_unconverted_cells(cells: &RowCells<'_>) -> Result<(), RowFault> {
+    if cells.table.native.is_some() || !cells.table.is_hand_written() {
+        return Ok(());
     }
-
-    /// Fails if any column of addresses has a mistyped one.
-    pub(super) fn require_well_formed_addresses(
-        &self,
-        cells: &RowCells<'_>,
-    ) -> Result<(), RowFault> {
-        let is_checked = self.native.is_none() && self.is_hand_written();
-        for (at, cell) in cells.non_empty().filter(|_| is_checked) {
-            let column = &self.columns.columns[at];
-            if column.meaning == ColumnMeaning::Space && has_foreign_letters(cell) {
-                return Err(RowFault::new(
-                    at,
-                    format!("the space {cell:?} needs a name in Latin letters"),
-                ));
-            }
-            // `10.0.0.x` is a placeholder, and `10.0.0.1/.2` a pair.
-            let resembles_address = cell.starts_with(|it: char| it.is_ascii_hexdigit())
-                && cell.matches(['.', ':']).count() > 1
-                && !cell.ends_with(['x', 'X', '*'])
-                && !cell.contains(' ')
-                && !cell.contains("/.")
-                && !address::is_mac(cell);
-            if resembles_address
-                && is_address_column(column)
-                && (column.is_certain() || column.content.is_majority(column.content.mentions))
+    // The cells as they were written, because `#N/A` counts as a placeholder.
+    let (cells, columns) = (
+        cells.table.grid.cells(cells.row),
+        &cells.table.columns.columns,
+    );
+    for (at, (cell, column)) in cells.iter().zip(columns).enumerate() {
+        let is_beside = || {
+            let mut near = columns[at.saturating_sub(1)..].iter().take(2 + at.min(1));
+            column.meaning == ColumnMeaning::Unknown && near.any(is_address_column)
+        };
+        let what = match detect_cell_conversion(cell) {
+            Some(what) if is_address_column(column) => what,
+            Some(what @ CONVERTED_TO_ERROR) if is_beside() && *cell != "#N/A" => what,
+            Some(what @ CONVERTED_TO_NUMBER)
+                if column.meaning == ColumnMeaning::Unknown
+                    && resembles_row_address(cell, &cells) =>
             {
-                address::parse_address_cell(cell, "").map_err(|text| RowFault::new(at, text))?;
+                what
             }
-        }
-        Ok(())
+            _ => continue,
+        };
+        let heading = &column.heading;
+        let text = format!(
+            "column {heading:?} has {cell}, {what} in place of an address; format the cell as text"
+        );
+        return Err(RowFault::new(at, text));
     }
+    Ok(())
+}
 
-    /// Fails if a row is about one network, and its column of networks has an unrelated one. Whose name it has is then unknown.
-    pub(super) fn require_one_network(
-        &self,
-        cells: &RowCells<'_>,
-        own: RowAddressSpan,
-    ) -> Result<(), RowFault> {
-        if let Some((column, cell)) = cells.with_meaning(&ColumnMeaning::Network).next()
-            && self.is_hand_written()
-            && self.columns.columns[own.column].meaning == ColumnMeaning::Address
-            && let [AddressItem::Network(other)] = address::scan_for_addresses(cell).items[..]
-            && other.first().is_ipv4() == own.span.first.is_ipv4()
-            && !other.contains(own.span.smallest_enclosing_block())
+/// Fails if any column of addresses has a mistyped address, or if the row's space has a name that cannot be stored.
+pub(super) fn require_well_formed_addresses(cells: &RowCells<'_>) -> Result<(), RowFault> {
+    let is_checked = cells.table.native.is_none() && cells.table.is_hand_written();
+    for (at, cell) in cells.non_empty().filter(|_| is_checked) {
+        let column = cells.column(at);
+        if column.meaning == ColumnMeaning::Space && has_foreign_letters(cell) {
+            return Err(RowFault::new(
+                at,
+                format!("the space {cell:?} needs a name in Latin letters"),
+            ));
+        }
+        // `10.0.0.x` is a placeholder, and `10.0.0.1/.2` a pair.
+        let resembles_address = cell.starts_with(|it: char| it.is_ascii_hexdigit())
+            && cell.matches(['.', ':']).count() > 1
+            && !cell.ends_with(['x', 'X', '*'])
+            && !cell.contains(' ')
+            && !cell.contains("/.")
+            && !address::is_mac(cell);
+        if resembles_address
+            && is_address_column(column)
+            && (column.is_certain() || column.content.is_majority(column.content.mentions))
+        {
+            address::parse_address_cell(cell, "").map_err(|text| RowFault::new(at, text))?;
+        }
+    }
+    Ok(())
+}
+
+/// Fails if a row is about one network, and its column of networks has an unrelated network. The row's name could then belong to
+/// either.
+pub(super) fn require_one_network(
+    cells: &RowCells<'_>,
+    own: RowAddressSpan,
+) -> Result<(), RowFault> {
+    if let Some((column, cell)) = cells.with_meaning(&ColumnMeaning::Network).next()
+        && cells.table.is_hand_written()
+        && cells.column(own.column).meaning == ColumnMeaning::Address
+        && let [AddressItem::Network(other)] = address::scan_for_addresses(cell).items[..]
+        && other.first().is_ipv4() == own.span.first.is_ipv4()
+        && !other.contains(own.span.smallest_enclosing_block())
+    {
+        let text = format!(
+            "it has two networks, {} and {other}; two tables need an empty column between them",
+            own.span
+        );
+        return Err(RowFault::new(column, text));
+    }
+    Ok(())
+}
+
+/// Fails if the row has a broadcast address that is not the last one of its network.
+pub(super) fn require_matching_broadcast(
+    cells: &RowCells<'_>,
+    network: AddressSpan,
+) -> Result<(), RowFault> {
+    for (column, cell) in cells.with_meaning(&ColumnMeaning::Reference) {
+        if let [AddressItem::Host(Address::V4(found), _)] =
+            address::scan_for_addresses(cell).items[..]
+            && network.last.is_ipv4()
+            && network.last != found
+            && heading_has_any_word(&cells.column(column).heading, "broadcast diffusion")
         {
             let text = format!(
-                "it has two networks, {} and {other}; two tables need an empty column between them",
-                own.span
+                "the broadcast address of {network} is {}, not {found}",
+                network.last
             );
             return Err(RowFault::new(column, text));
         }
-        Ok(())
     }
-
-    /// Fails if the row has a broadcast address that is not the last one of its network.
-    pub(super) fn require_matching_broadcast(
-        &self,
-        cells: &RowCells<'_>,
-        network: AddressSpan,
-    ) -> Result<(), RowFault> {
-        for (column, cell) in cells.with_meaning(&ColumnMeaning::Reference) {
-            if let [AddressItem::Host(Address::V4(found), _)] =
-                address::scan_for_addresses(cell).items[..]
-                && network.last.is_ipv4()
-                && network.last != found
-                && heading_has_any_word(
-                    &self.columns.columns[column].heading,
-                    "broadcast diffusion",
-                )
-            {
-                let text = format!(
-                    "the broadcast address of {network} is {}, not {found}",
-                    network.last
-                );
-                return Err(RowFault::new(column, text));
-            }
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 const CONVERTED_TO_ERROR: &str = "an error";
@@ -152,7 +147,7 @@ fn is_address_column(column: &TableColumn) -> bool {
     }
 }
 
-/// What a spreadsheet has made of a cell, if it is an error, a long number or a date.
+/// Returns "an error", "a number" or "a date" if a cell looks like an address that a spreadsheet has converted.
 fn detect_cell_conversion(cell: &str) -> Option<&'static str> {
     if cell == "#N/A"
         || (cell.starts_with('#') && cell.ends_with(['!', '?']) && !cell.contains(' '))

@@ -6,9 +6,9 @@
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name, parse_mac};
 use serde_json::{Map, Value};
 
+use super::entries::{AddressEntry, Entries};
 use super::row_addresses::AddressRole;
 use super::table::{ClassifiedTable, RowCells};
-use super::{AddressEntry, ImportTables};
 use crate::facts::details::Details;
 use crate::grid::TableSource;
 use crate::mapping::column_statistics::is_domain_name;
@@ -22,62 +22,63 @@ pub(super) const ORIGINAL_DNS_NAME_ANNOTATION: &str = "writtenDnsName";
 const ORIGINAL_MAC_ANNOTATION: &str = "writtenMac";
 pub(super) const DNS_NAME_WORDS: &str = "dns fqdn dnsname";
 
-impl ImportTables {
-    /// Whether the row's DNS name and MAC address are those of this entry: its own address, or that of the other family. A range
-    /// and a further interface have neither.
-    pub(super) fn takes_row_dns_name_and_mac(&self, entry: &AddressEntry) -> bool {
-        if entry.role != AddressRole::Extra {
-            return entry.role == AddressRole::Host;
-        }
-        let own = &self.row_entries(entry.row)[0];
-        own.span.first.is_ipv4() != entry.span.first.is_ipv4() && !self.is_further_interface(entry)
+/// Whether an entry gets the DNS name and MAC address of its row. The row's own host does, and so does its address of the other
+/// family. A range or a further interface does not.
+pub(super) fn takes_row_dns_name_and_mac(entries: &Entries, entry: &AddressEntry) -> bool {
+    if entry.role != AddressRole::Extra {
+        return entry.role == AddressRole::Host;
     }
+    let own = &entries.of_row(entry.row)[0];
+    own.span.first.is_ipv4() != entry.span.first.is_ipv4() && !entries.is_further_interface(entry)
+}
 
-    /// The MAC addresses of a host: those beside it if each column of addresses has its own, else those of its row.
-    pub(super) fn entry_macs(&self, entry: &AddressEntry) -> Option<Vec<String>> {
-        let (columns, cells) = (&self.table_of(entry.row).columns, self.cells_of(entry.row));
-        match columns.companion(entry.column as usize, &mac_meaning()) {
-            Some(own) => macs_in_cell(cells.at(own)).filter(|_| entry.role.is_host()),
-            None => row_macs(&cells).filter(|_| {
-                entry.role == AddressRole::Native || self.takes_row_dns_name_and_mac(entry)
-            }),
-        }
+/// The MAC addresses of a host. They come from the companion of the host's column if it has one, and otherwise from the row.
+pub(super) fn entry_macs(entries: &Entries, entry: &AddressEntry) -> Option<Vec<String>> {
+    let (columns, cells) = (
+        &entries.tables.table_of(entry.row).columns,
+        entries.tables.cells_of(entry.row),
+    );
+    match columns.companion(entry.column as usize, &mac_meaning()) {
+        Some(own) => macs_in_cell(cells.at(own)).filter(|_| entry.role.is_host()),
+        None => row_macs(&cells).filter(|_| {
+            entry.role == AddressRole::Native || takes_row_dns_name_and_mac(entries, entry)
+        }),
     }
+}
 
-    /// Corrects the labels of an entry.
-    pub(super) fn set_host_labels(&self, entry: &AddressEntry, details: &mut Details) {
-        let (table, row) = self.locate_row(entry.row);
+/// Sets the labels `dns-name` and `mac` in an entry's `details`. A cell that differs from the label is kept as an annotation.
+pub(super) fn set_host_labels(entries: &Entries, entry: &AddressEntry, details: &mut Details) {
+    let (table, row) = entries.tables.locate_row(entry.row);
 
-        for (key, annotation, parse, value) in [
-            (
-                DNS_NAME_LABEL,
-                ORIGINAL_DNS_NAME_ANNOTATION,
-                parse_dns_name as fn(&str) -> _,
-                table
-                    .row_dns_name(&table.cells(row))
-                    .filter(|_| self.takes_row_dns_name_and_mac(entry)),
-            ),
-            (
-                MAC_LABEL,
-                ORIGINAL_MAC_ANNOTATION,
-                parse_mac,
-                self.entry_macs(entry).map(|macs| macs.join(", ")),
-            ),
-        ] {
-            if let Some(written) = details.labels.remove(key)
-                && (value.is_none() || parse(&written).ok() != value)
-            {
-                details.annotate(annotation, &written);
-            }
-            details
-                .labels
-                .extend(value.map(|value| (key.to_owned(), value)));
+    for (key, annotation, parse, value) in [
+        (
+            DNS_NAME_LABEL,
+            ORIGINAL_DNS_NAME_ANNOTATION,
+            parse_dns_name as fn(&str) -> _,
+            table
+                .row_dns_name(&table.cells(row))
+                .filter(|_| takes_row_dns_name_and_mac(entries, entry)),
+        ),
+        (
+            MAC_LABEL,
+            ORIGINAL_MAC_ANNOTATION,
+            parse_mac,
+            entry_macs(entries, entry).map(|macs| macs.join(", ")),
+        ),
+    ] {
+        if let Some(written) = details.labels.remove(key)
+            && (value.is_none() || parse(&written).ok() != value)
+        {
+            details.annotate(annotation, &written);
         }
+        details
+            .labels
+            .extend(value.map(|value| (key.to_owned(), value)));
     }
 }
 
 impl ClassifiedTable {
-    /// The labels for which it has no column.
+    /// The host labels for which the table has no column, so that its rows say nothing about them.
     pub(super) fn find_unknown_labels(&self) -> &'static [&'static str] {
         let has_column = |key| {
             self.grid.origin != TableSource::FreeText
@@ -92,7 +93,8 @@ impl ClassifiedTable {
         }
     }
 
-    /// The label that a column sets although ipamd's own format, which the table has, does not know its heading.
+    /// The host label that a column sets in a table with ipamd's own headings. Such a table may have extra columns like `MAC` or
+    /// `FQDN`.
     pub(super) fn native_host_label(&self, index: usize) -> Option<&'static str> {
         let native = self.native.as_ref().filter(|it| !it.is_pool_table)?;
         let column = &self.columns.columns[index];
@@ -108,7 +110,7 @@ impl ClassifiedTable {
         }
     }
 
-    /// Adds those labels to the `fields` of a claim.
+    /// Adds the labels of [`Self::native_host_label`] to the `fields` of a row's claim.
     pub(super) fn add_native_host_labels(&self, row: usize, fields: &mut Map<String, Value>) {
         let cells = self.cells(row);
         for (index, cell) in cells.non_empty() {
@@ -133,14 +135,14 @@ impl ClassifiedTable {
         }
     }
 
-    /// The cell that has something else in place of a MAC address.
+    /// The row's cell for a MAC address, if the row has no valid MAC address.
     pub(super) fn invalid_mac<'a>(&self, cells: &RowCells<'a>) -> Option<&'a str> {
         let (column, written) = cells.with_meaning(&mac_meaning()).next()?;
         let is_read = self.native.is_none() || self.native_host_label(column).is_some();
         (is_read && row_macs(cells).is_none()).then_some(written)
     }
 
-    /// The cell that is mapped as a DNS name or resembles one, if the row has no valid one.
+    /// The cell that is mapped as a DNS name or resembles one, if the row has no valid DNS name.
     pub(super) fn invalid_dns_name<'a>(&self, cells: &RowCells<'a>) -> Option<&'a str> {
         let names = cells.with_meaning(&ColumnMeaning::Name).filter(|(_, it)| {
             self.native.is_none() && it.matches('.').count() > 1 && is_domain_name(it)
@@ -152,7 +154,8 @@ impl ClassifiedTable {
         self.row_dns_name(cells).is_none().then_some(written)
     }
 
-    /// The first qualified host name. A column that says that it has DNS names goes before other names.
+    /// The row's first host name with a domain. A column whose field or heading is for DNS names goes before the other columns of
+    /// names.
     pub(super) fn row_dns_name(&self, cells: &RowCells<'_>) -> Option<String> {
         let stated = label_column_meaning(DNS_NAME_LABEL);
         let names = cells.with_meaning(&stated);
@@ -174,7 +177,7 @@ fn row_macs(cells: &RowCells<'_>) -> Option<Vec<String>> {
 }
 
 fn macs_in_cell(cell: &str) -> Option<Vec<String>> {
-    /// As many as fit into the value of a label.
+    /// The number of MAC addresses that fit into the value of a label.
     const MACS_MAX: usize = 13;
     let mut macs = macs_in_label(cell);
     macs.truncate(MACS_MAX);

@@ -5,98 +5,99 @@ use std::collections::HashSet;
 use api::host_labels::DNS_NAME_LABEL;
 
 use super::columns::TableColumns;
+use super::entries::{AddressEntry, Entries, EntryDisposition};
 use super::row_addresses::AddressRole;
 use super::table::ClassifiedTable;
-use super::{AddressEntry, EntryDisposition, ImportTables};
 use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
 use crate::mapping::field::{ColumnMeaning, Field, Usage};
 use crate::mapping::native_headings::{field_of_api_name, goes_with_api_fields};
 use crate::mapping::{ColumnMapping, TableFormat};
 use crate::text::sanitize_names::{default_pool_name, sanitize_name};
 
-impl ImportTables {
-    /// A table with only the simplest of ipamd's headings lists networks if no pool has its blocks, except those that an earlier
-    /// import of it created. Otherwise its rows are claims. Returns whether the rows have to be read again.
-    pub(super) fn settle_native_tables(&mut self, pools: &ImportPoolIndex) -> bool {
-        let mut has_changed = false;
-        let of_sheets = self
-            .entries
+/// Decides for each table like `name,cidr` whether its rows are networks or claims. They are networks if each block is outside all
+/// pools, or is the pool that an earlier import of the row created. Returns whether the rows have to be read again.
+pub(super) fn settle_native_tables(entries: &mut Entries, pools: &ImportPoolIndex) -> bool {
+    let mut has_changed = false;
+    let of_sheets = entries
+        .all
+        .iter()
+        .filter(|entry| entries.tables.table_of(entry.row).native.is_none());
+    let networks = of_sheets.filter(|entry| entry.role == AddressRole::Network);
+    let mut declared: HashSet<_> = networks.map(|entry| (entry.space, entry.block())).collect();
+    declared.extend(entries.other_networks.iter().map(|it| (0, *it)));
+    for at in 0..entries.tables.all.len() {
+        let table = &entries.tables.all[at];
+        if table.native.is_none() {
+            continue;
+        }
+        let rows = table.row_number(0)..table.row_number(table.grid.len());
+        let of_table =
+            entries.indexes_of_row(rows.start).start..entries.indexes_of_row(rows.end).start;
+        let own = entries.all[of_table]
             .iter()
-            .filter(|entry| self.table_of(entry.row).native.is_none());
-        let networks = of_sheets.filter(|entry| entry.role == AddressRole::Network);
-        let mut declared: HashSet<_> = networks.map(|entry| (entry.space, entry.block())).collect();
-        declared.extend(self.other_networks.iter().map(|it| (0, *it)));
-        for at in 0..self.tables.len() {
-            let table = &self.tables[at];
-            if table.native.is_none() {
-                continue;
+            .filter(|entry| !entry.is_secondary);
+        let mut networks = own
+            .filter(|entry| entry.role == AddressRole::Network)
+            .peekable();
+        let is_new = |entry: &AddressEntry| {
+            let block = entry.block();
+            let name = sanitize_name(table.row_name(entry.row as usize - table.first_row));
+            let name = name.unwrap_or_else(|| default_pool_name(block));
+            match pools.pool_for_block(entries.space_of(entry), block) {
+                Some((existing, pool)) => existing == block && pool.name.starts_with(&name),
+                None => {
+                    !enclosing_blocks(block).any(|block| declared.contains(&(entry.space, block)))
+                }
             }
-            let rows = table.row_number(0)..table.row_number(table.grid.len());
-            let entries = self.entry_indexes_of_row(rows.start).start
-                ..self.entry_indexes_of_row(rows.end).start;
-            let own = self.entries[entries]
-                .iter()
-                .filter(|entry| !entry.is_secondary);
-            let mut networks = own
-                .filter(|entry| entry.role == AddressRole::Network)
-                .peekable();
-            let is_new = |entry: &AddressEntry| {
-                let block = entry.block();
-                let name = sanitize_name(table.row_name(entry.row as usize - table.first_row));
-                let name = name.unwrap_or_else(|| default_pool_name(block));
-                match pools.pool_for_block(self.space_of(entry), block) {
-                    Some((existing, pool)) => existing == block && pool.name.starts_with(&name),
-                    None => !enclosing_blocks(block)
-                        .any(|block| declared.contains(&(entry.space, block))),
+        };
+        let may_be = table.mapping.format == TableFormat::IpamdOrNetworks
+            && !pools.has_forced_pool()
+            && networks.peek().is_some();
+        if may_be && networks.clone().all(is_new) {
+            declared.extend(networks.map(|entry| (entry.space, entry.block())));
+            entries.tables.all[at].native = None;
+        }
+        has_changed |= entries.tables.all[at].settle_format();
+    }
+    has_changed
+}
+
+/// Sets the roles of the entries in tables with ipamd's own headings. The reader of that format imports the block of each row, and
+/// reports its faults.
+pub(super) fn mark_native_entries(entries: &mut Entries) {
+    for table in &entries.tables.all {
+        let Some(native) = &table.native else {
+            continue;
+        };
+        let of_table = entries.indexes_of_row(table.row_number(0)).start
+            ..entries
+                .indexes_of_row(table.row_number(table.grid.len()))
+                .start;
+        for entry in &mut entries.all[of_table] {
+            let is_read = native.fields[entry.column as usize].is_some();
+            entry.subnet = None;
+            entry.role = match entry.role {
+                // An address in an export's description is not reserved, because an export must import as it is.
+                AddressRole::Mentioned => {
+                    entry.disposition = EntryDisposition::Dropped;
+                    AddressRole::Mentioned
+                }
+                _ if is_read && !native.is_pool_table => AddressRole::Native,
+                AddressRole::Gateway | AddressRole::Reserved if !is_read => entry.role,
+                _ if is_read => AddressRole::Free,
+                // The coverage check decides whether another column's address may stay free.
+                _ => {
+                    entry.disposition = EntryDisposition::Dropped;
+                    AddressRole::Mentioned
                 }
             };
-            let may_be = table.mapping.format == TableFormat::IpamdOrNetworks
-                && !pools.has_forced_pool()
-                && networks.peek().is_some();
-            if may_be && networks.clone().all(is_new) {
-                declared.extend(networks.map(|entry| (entry.space, entry.block())));
-                self.tables[at].native = None;
-            }
-            has_changed |= self.tables[at].settle_format();
-        }
-        has_changed
-    }
-
-    /// The reader of ipamd's own format gets the block of each of its rows, and reports what is wrong with it.
-    pub(super) fn mark_native_entries(&mut self) {
-        for table in &self.tables {
-            let Some(native) = &table.native else {
-                continue;
-            };
-            let entries = self.entry_indexes_of_row(table.row_number(0)).start
-                ..self
-                    .entry_indexes_of_row(table.row_number(table.grid.len()))
-                    .start;
-            for entry in &mut self.entries[entries] {
-                let is_read = native.fields[entry.column as usize].is_some();
-                entry.subnet = None;
-                entry.role = match entry.role {
-                    // An export must import as it is.
-                    AddressRole::Mentioned => {
-                        entry.disposition = EntryDisposition::Dropped;
-                        AddressRole::Mentioned
-                    }
-                    _ if is_read && !native.is_pool_table => AddressRole::Native,
-                    AddressRole::Gateway | AddressRole::Reserved if !is_read => entry.role,
-                    _ if is_read => AddressRole::Free,
-                    // The coverage check decides whether another column's address may stay free.
-                    _ => {
-                        entry.disposition = EntryDisposition::Dropped;
-                        AddressRole::Mentioned
-                    }
-                };
-            }
         }
     }
 }
 
 impl ClassifiedTable {
-    /// Leaves each column only the field that has an effect. Returns whether that may change the addresses of a row.
+    /// Records the table's format in its mapping, and removes the fields that have no effect in that format. Returns whether that
+    /// may change the addresses of a row.
     fn settle_format(&mut self) -> bool {
         if self.mapping.format == TableFormat::IpamdOrNetworks {
             self.mapping.format = if self.native.is_some() {

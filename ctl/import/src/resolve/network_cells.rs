@@ -14,158 +14,7 @@ use crate::text::address::AddressItem;
 use crate::text::words::word_list_contains;
 
 impl ClassifiedTable {
-    /// The column of the row's network, and its block if that can be read. Of nested networks, it is the innermost.
-    pub(super) fn own_network(cells: &RowCells<'_>) -> Option<(usize, Option<Prefix>)> {
-        let all =
-            cells
-                .with_meaning(&ColumnMeaning::Network)
-                .enumerate()
-                .map(|(nth, (column, cell))| {
-                    let items = cells
-                        .parse_addresses(column, cell, nth == 0)
-                        .unwrap_or_default();
-                    (column, items.first().and_then(|it| network_of(*it)))
-                });
-        all.reduce(|own, other| match (own.1, other.1) {
-            (Some(wide), Some(narrow))
-                if wide != narrow && wide.contains(narrow) && !narrow.is_single() =>
-            {
-                other
-            }
-            _ => own,
-        })
-    }
-
-    /// The cell of a network in a row without other addresses.
-    pub(super) fn read_network_cell(
-        &self,
-        cells: &RowCells<'_>,
-        column: usize,
-        parts: &mut Vec<RowAddressSpan>,
-    ) -> Result<(), RowFault> {
-        let (cell, source) = (cells.at(column), &self.columns.columns[column]);
-        for item in cells.parse_addresses(column, cell, true)? {
-            let item = source.as_network(cells.network_with_length(item).unwrap_or(item));
-            let span = item.span();
-            let (role, subnet) = match (item, span.blocks().as_slice()) {
-                // A loopback. Any other host is refused later.
-                (AddressItem::Host(_, Some(subnet)), _) => (AddressRole::Host, Some(subnet)),
-                (_, [one]) if !one.is_single() => (AddressRole::Network, None),
-                (_, [_]) => return Err(RowFault::without_length(column, cell)),
-                (_, several) => {
-                    let blocks = joined(several).replace(',', ", ");
-                    let text =
-                        format!("{cell} is not a single network: write a row for each of {blocks}");
-                    return Err(RowFault::new(column, text));
-                }
-            };
-            push_unique_span(
-                parts,
-                RowAddressSpan {
-                    subnet,
-                    ..RowAddressSpan::new(role, span, column)
-                },
-            );
-        }
-        Ok(())
-    }
-
-    /// Gives the other cells of networks their effect, once the row's own addresses are known.
-    pub(super) fn read_enclosing_networks(
-        &self,
-        cells: &RowCells<'_>,
-        parts: &mut Vec<RowAddressSpan>,
-    ) -> Result<(), RowFault> {
-        let mut found = Vec::new();
-        for (column, cell) in cells
-            .with_meaning(&ColumnMeaning::Network)
-            .chain(cells.with_meaning(&ColumnMeaning::Parent))
-        {
-            let TableColumn {
-                meaning,
-                usage,
-                is_literal,
-                ..
-            } = &self.columns.columns[column];
-            let is_own = Self::own_network(cells).is_some_and(|(own, _)| own == column);
-            let items = cells
-                .parse_addresses(column, cell, is_own)
-                .unwrap_or_default();
-            let mut has_child = items.is_empty() || parts.is_empty();
-            for (item, block) in items
-                .into_iter()
-                .filter_map(|it| Some((it, network_of(it)?)))
-            {
-                let (mut has_host, mut is_parent) = (false, *meaning == ColumnMeaning::Parent);
-                for part in parts
-                    .iter_mut()
-                    .filter(|it| block.contains(it.span.smallest_enclosing_block()))
-                {
-                    has_child = true;
-                    has_host |= part.role != AddressRole::Network && part.column != column;
-                    if part.role == AddressRole::Network {
-                        is_parent |= part.span != block.into();
-                    } else if *meaning == ColumnMeaning::Network {
-                        is_parent |= part.subnet.get_or_insert(block).length() > block.length();
-                    }
-                }
-                match item {
-                    AddressItem::Host(..) if *usage == Usage::Gateway => found.push(
-                        RowAddressSpan::new(AddressRole::Gateway, item.span(), column),
-                    ),
-                    // Beside a host, it only gives the mask.
-                    AddressItem::Host(..) if !block.is_single() && (is_parent || !has_host) => {
-                        return Err(host_bits_fault(column, item, block));
-                    }
-                    _ if (is_parent || (*is_literal && !has_child && !block.is_single()))
-                        && block.length() > 0 =>
-                    {
-                        found.push(RowAddressSpan::new(
-                            AddressRole::Parent,
-                            block.into(),
-                            column,
-                        ));
-                    }
-                    _ => {}
-                }
-            }
-            if *meaning == ColumnMeaning::Parent && !has_child {
-                return Err(RowFault::new(
-                    column,
-                    format!("the parent {cell} does not contain {}", parts[0].span),
-                ));
-            }
-        }
-        // Without a subject, the accounting stops at them.
-        if !parts.is_empty() {
-            parts.extend(found);
-        }
-        Ok(())
-    }
-
-    /// Fails if a host with a mask stands among networks, none of which is its subnet.
-    pub(super) fn require_no_host_among_networks(
-        &self,
-        cells: &RowCells<'_>,
-    ) -> Result<(), RowFault> {
-        for (at, cell) in cells.non_empty() {
-            let TableColumn {
-                networks, meaning, ..
-            } = &self.columns.columns[at];
-            if !networks.is_empty()
-                && let Ok([item @ AddressItem::Host(_, Some(block))]) = cells
-                    .parse_addresses(at, cell, *meaning == ColumnMeaning::Address)
-                    .as_deref()
-                && !block.is_single()
-                && !networks.contains(block)
-            {
-                return Err(host_bits_fault(at, *item, *block));
-            }
-        }
-        Ok(())
-    }
-
-    /// See [`TableColumn::networks`].
+    /// Computes [`TableColumn::networks`] for a column.
     pub(super) fn prevailing_networks(&self, at: usize) -> HashSet<Prefix> {
         let (column, mut networks, mut hosts) = (&self.columns.columns[at], HashSet::new(), 0);
         let is_for_hosts =
@@ -205,6 +54,154 @@ impl ClassifiedTable {
             HashSet::new()
         }
     }
+}
+
+/// The column of the row's network, and the network if its cell can be parsed. If the row has nested networks, the innermost
+/// counts.
+pub(super) fn own_network(cells: &RowCells<'_>) -> Option<(usize, Option<Prefix>)> {
+    let all =
+        cells
+            .with_meaning(&ColumnMeaning::Network)
+            .enumerate()
+            .map(|(nth, (column, cell))| {
+                let items = cells
+                    .parse_addresses(column, cell, nth == 0)
+                    .unwrap_or_default();
+                (column, items.first().and_then(|it| network_of(*it)))
+            });
+    all.reduce(|own, other| match (own.1, other.1) {
+        (Some(wide), Some(narrow))
+            if wide != narrow && wide.contains(narrow) && !narrow.is_single() =>
+        {
+            other
+        }
+        _ => own,
+    })
+}
+
+/// Reads the network cell of a row that has no other addresses.
+pub(super) fn read_network_cell(
+    cells: &RowCells<'_>,
+    column: usize,
+    parts: &mut Vec<RowAddressSpan>,
+) -> Result<(), RowFault> {
+    let (cell, source) = (cells.at(column), cells.column(column));
+    for item in cells.parse_addresses(column, cell, true)? {
+        let item = source.as_network(cells.network_with_length(item).unwrap_or(item));
+        let span = item.span();
+        let (role, subnet) = match (item, span.blocks().as_slice()) {
+            // A /32 is a loopback address. `read_enclosing_networks` refuses any other host.
+            (AddressItem::Host(_, Some(subnet)), _) => (AddressRole::Host, Some(subnet)),
+            (_, [one]) if !one.is_single() => (AddressRole::Network, None),
+            (_, [_]) => return Err(RowFault::without_length(column, cell)),
+            (_, several) => {
+                let blocks = joined(several).replace(',', ", ");
+                let text =
+                    format!("{cell} is not a single network: write a row for each of {blocks}");
+                return Err(RowFault::new(column, text));
+            }
+        };
+        push_unique_span(
+            parts,
+            RowAddressSpan {
+                subnet,
+                ..RowAddressSpan::new(role, span, column)
+            },
+        );
+    }
+    Ok(())
+}
+
+/// Reads the row's network and parent cells after its own addresses. They give the hosts their subnets, and add the enclosing
+/// networks.
+pub(super) fn read_enclosing_networks(
+    cells: &RowCells<'_>,
+    parts: &mut Vec<RowAddressSpan>,
+) -> Result<(), RowFault> {
+    let mut found = Vec::new();
+    for (column, cell) in cells
+        .with_meaning(&ColumnMeaning::Network)
+        .chain(cells.with_meaning(&ColumnMeaning::Parent))
+    {
+        let TableColumn {
+            meaning,
+            usage,
+            is_literal,
+            ..
+        } = cells.column(column);
+        let is_own = own_network(cells).is_some_and(|(own, _)| own == column);
+        let items = cells
+            .parse_addresses(column, cell, is_own)
+            .unwrap_or_default();
+        let mut has_child = items.is_empty() || parts.is_empty();
+        for (item, block) in items
+            .into_iter()
+            .filter_map(|it| Some((it, network_of(it)?)))
+        {
+            let (mut has_host, mut is_parent) = (false, *meaning == ColumnMeaning::Parent);
+            for part in parts
+                .iter_mut()
+                .filter(|it| block.contains(it.span.smallest_enclosing_block()))
+            {
+                has_child = true;
+                has_host |= part.role != AddressRole::Network && part.column != column;
+                if part.role == AddressRole::Network {
+                    is_parent |= part.span != block.into();
+                } else if *meaning == ColumnMeaning::Network {
+                    is_parent |= part.subnet.get_or_insert(block).length() > block.length();
+                }
+            }
+            match item {
+                AddressItem::Host(..) if *usage == Usage::Gateway => found.push(
+                    RowAddressSpan::new(AddressRole::Gateway, item.span(), column),
+                ),
+                // A network cell with host bits is accepted only beside a host, to which it gives the mask.
+                AddressItem::Host(..) if !block.is_single() && (is_parent || !has_host) => {
+                    return Err(host_bits_fault(column, item, block));
+                }
+                _ if (is_parent || (*is_literal && !has_child && !block.is_single()))
+                    && block.length() > 0 =>
+                {
+                    found.push(RowAddressSpan::new(
+                        AddressRole::Parent,
+                        block.into(),
+                        column,
+                    ));
+                }
+                _ => {}
+            }
+        }
+        if *meaning == ColumnMeaning::Parent && !has_child {
+            return Err(RowFault::new(
+                column,
+                format!("the parent {cell} does not contain {}", parts[0].span),
+            ));
+        }
+    }
+    // If the row has no addresses of its own, these networks get no entry, and the accounting stops the import.
+    if !parts.is_empty() {
+        parts.extend(found);
+    }
+    Ok(())
+}
+
+/// Fails if a host with a mask stands among networks, none of which is its subnet.
+pub(super) fn require_no_host_among_networks(cells: &RowCells<'_>) -> Result<(), RowFault> {
+    for (at, cell) in cells.non_empty() {
+        let TableColumn {
+            networks, meaning, ..
+        } = cells.column(at);
+        if !networks.is_empty()
+            && let Ok([item @ AddressItem::Host(_, Some(block))]) = cells
+                .parse_addresses(at, cell, *meaning == ColumnMeaning::Address)
+                .as_deref()
+            && !block.is_single()
+            && !networks.contains(block)
+        {
+            return Err(host_bits_fault(at, *item, *block));
+        }
+    }
+    Ok(())
 }
 
 fn network_of(item: AddressItem) -> Option<Prefix> {

@@ -2,9 +2,11 @@
 
 use std::collections::HashSet;
 
+use super::assignment::Assignment;
+use super::entries::{AddressEntry, Entries, EntryDisposition};
 use super::row_addresses::AddressRole;
 use super::table::ClassifiedTable;
-use super::{AddressEntry, EntryDisposition, ImportTables};
+use super::tables::ImportTables;
 use crate::facts::findings::Findings;
 use crate::grid::TableSource;
 use crate::inventory::pools::ImportPoolIndex;
@@ -12,159 +14,155 @@ use crate::mapping::InUse;
 use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::read::native_format;
 
-/// The DHCP server goes on renewing them: a claim that ended with its lease would free an address in use.
+/// The note for a file of leases. The DHCP server goes on renewing the leases, so a claim that ended with its lease would free an
+/// address in use.
 const LEASE_EXPIRY_NOTE: &str =
     "lease expiry times are not imported: each claim lasts until it is released";
 
-impl ImportTables {
-    /// One message for each table and kind of doubt.
-    pub(crate) fn row_remarks(&self, pools: &ImportPoolIndex) -> Vec<String> {
-        let mut found = Findings::new();
-        for entry in self.entries.iter().filter(|it| {
-            it.disposition == EntryDisposition::Import
-                && !self.table_of(it.row).mapping.file.is_empty()
-                || it.role == AddressRole::Gateway
-        }) {
-            let remark = if entry.role == AddressRole::Host {
-                self.host_remark(entry, pools)
-            } else {
-                self.block_remark(entry, pools)
-            };
-            if let Some((kind, text)) = remark {
-                found.add(
-                    (self.table_index(entry.row), kind),
-                    self.location(entry.row),
-                    || format!("{} {text}", entry.span),
-                );
-            }
+/// Reports the rows that may mean something other than what is imported, in one message for each table and kind of doubt.
+pub(crate) fn row_remarks(assignment: &Assignment, pools: &ImportPoolIndex) -> Vec<String> {
+    let entries = &assignment.entries;
+    let mut found = Findings::new();
+    for entry in entries.all.iter().filter(|it| {
+        it.disposition == EntryDisposition::Import
+            && !entries.tables.table_of(it.row).mapping.file.is_empty()
+            || it.role == AddressRole::Gateway
+    }) {
+        let remark = if entry.role == AddressRole::Host {
+            host_remark(entries, entry, pools)
+        } else {
+            block_remark(entries, entry, pools)
+        };
+        if let Some((kind, text)) = remark {
+            found.add(
+                (entries.tables.table_index(entry.row), kind),
+                entries.tables.location(entry.row),
+                || format!("{} {text}", entry.span),
+            );
         }
-        found.into_messages()
     }
+    found.into_messages()
+}
 
-    fn host_remark(
-        &self,
-        entry: &AddressEntry,
-        pools: &ImportPoolIndex,
-    ) -> Option<(&'static str, String)> {
-        let ((table, row), host) = (self.locate_row(entry.row), entry.span.first);
-        let network = table
-            .mapping
-            .network
-            .filter(|it| it.block.first().is_ipv4() == host.is_ipv4());
-        if let Some(network) = network.filter(|it| !it.block.contains_address(host)) {
-            return Some((
-                "network",
-                format!("is outside {network}, the network of its table"),
-            ));
+fn host_remark(
+    entries: &Entries,
+    entry: &AddressEntry,
+    pools: &ImportPoolIndex,
+) -> Option<(&'static str, String)> {
+    let ((table, row), host) = (entries.tables.locate_row(entry.row), entry.span.first);
+    let network = table
+        .mapping
+        .network
+        .filter(|it| it.block.first().is_ipv4() == host.is_ipv4());
+    if let Some(network) = network.filter(|it| !it.block.contains_address(host)) {
+        return Some((
+            "network",
+            format!("is outside {network}, the network of its table"),
+        ));
+    }
+    if entry.subnet.is_none() && !pools.has_forced_pool() && entries.pool_of(entry, pools).is_none()
+    {
+        let mask = if host.is_ipv4() {
+            "mask = LENGTH"
+        } else {
+            "ipv6-mask = LENGTH"
+        };
+        return Some((
+            mask,
+            format!(
+                "has no pool; to create one for each subnet, use {}",
+                table.table_setting(mask)
+            ),
+        ));
+    }
+    // If the row has another host, it counts as imported, and nothing else reports that this address gets no claim.
+    if let Some(reason) = entries.reservation_reason(entry, pools) {
+        let hosts = entries
+            .of_row(entry.row)
+            .iter()
+            .filter(|it| it.role.is_host());
+        return (hosts.count() > 1)
+            .then(|| (reason.text(), format!("gets no claim: {}", reason.text())));
+    }
+    let may_be_unused = table.in_use != InUse::Holder
+        && table.is_hand_written()
+        && table.columns.has_column_meaning(&ColumnMeaning::Name)
+        && table.row_name(row).is_empty();
+    may_be_unused.then(|| {
+        (
+            "in-use",
+            format!(
+                "is claimed although it has no name; to leave such addresses free, use {}",
+                table.table_setting("in-use = \"holder\"")
+            ),
+        )
+    })
+}
+
+fn block_remark(
+    entries: &Entries,
+    entry: &AddressEntry,
+    pools: &ImportPoolIndex,
+) -> Option<(&'static str, String)> {
+    let (table, column) = (entries.tables.table_of(entry.row), entry.column as usize);
+    match entry.role {
+        AddressRole::Gateway => {
+            let (own, (block, pool)) =
+                (entries.of_row(entry.row)[0], entries.pool_of(entry, pools)?);
+            (own.role == AddressRole::Network
+                && own.block() != block
+                && own.block().contains(block))
+            .then(|| {
+                (
+                    "gateway",
+                    format!(
+                        "lies in pool {}, so it cannot be the gateway of {}",
+                        pool.name, own.span
+                    ),
+                )
+            })
         }
-        if entry.subnet.is_none()
-            && !pools.has_forced_pool()
-            && self.pool_of(entry, pools).is_none()
+        _ if entry.block().is_single() => None,
+        AddressRole::Native if !pools.has_forced_pool() && !table.grid.has_heading_with("pool") => {
+            let remedy = table.mapping.place(0).map_or_else(
+                || format!("use {}", table.column_setting(column, "network")),
+                |at| format!("delete format below {at}"),
+            );
+            Some((
+                "format",
+                format!("is read as a claim; if it is a network, {remedy}"),
+            ))
+        }
+        AddressRole::Range | AddressRole::Reserved
+            if !entry.is_dhcp
+                && !pools.overlaps_dhcp_range(entries.space_of(entry), entry.span) =>
         {
-            let mask = if host.is_ipv4() {
-                "mask = LENGTH"
-            } else {
-                "ipv6-mask = LENGTH"
-            };
-            return Some((
-                mask,
-                format!(
-                    "has no pool; to create one for each subnet, use {}",
-                    table.table_setting(mask)
-                ),
-            ));
+            let cells = entries.tables.cells_of(entry.row);
+            let own = cells
+                .non_empty()
+                .filter(|(at, _)| !entry.is_secondary || *at == column)
+                .map(|(_, it)| it);
+            own.chain([entries.column_of(entry).heading.as_str()]).any(|it| it.to_lowercase().contains("dhcp")).then(|| ("dhcp", "is claimed, and is no DHCP range of its pool; for that, map it as dhcp-range, or dhcp-first and dhcp-last".to_owned()))
         }
-        // Its row counts as imported.
-        if let Some(reason) = self.reservation_reason(entry, pools) {
-            let hosts = self
-                .row_entries(entry.row)
-                .iter()
-                .filter(|it| it.role.is_host());
-            return (hosts.count() > 1)
-                .then(|| (reason.text(), format!("gets no claim: {}", reason.text())));
-        }
-        let may_be_unused = table.in_use != InUse::Holder
-            && table.is_hand_written()
-            && table.columns.has_column_meaning(&ColumnMeaning::Name)
-            && table.row_name(row).is_empty();
-        may_be_unused.then(|| {
-            (
-                "in-use",
-                format!(
-                    "is claimed although it has no name; to leave such addresses free, use {}",
-                    table.table_setting("in-use = \"holder\"")
-                ),
-            )
-        })
-    }
-
-    fn block_remark(
-        &self,
-        entry: &AddressEntry,
-        pools: &ImportPoolIndex,
-    ) -> Option<(&'static str, String)> {
-        let (table, column) = (self.table_of(entry.row), entry.column as usize);
-        match entry.role {
-            AddressRole::Gateway => {
-                let (own, (block, pool)) =
-                    (self.row_entries(entry.row)[0], self.pool_of(entry, pools)?);
-                (own.role == AddressRole::Network
-                    && own.block() != block
-                    && own.block().contains(block))
-                .then(|| {
-                    (
-                        "gateway",
-                        format!(
-                            "lies in pool {}, so it cannot be the gateway of {}",
-                            pool.name, own.span
-                        ),
-                    )
-                })
-            }
-            _ if entry.block().is_single() => None,
-            AddressRole::Native
-                if !pools.has_forced_pool() && !table.grid.has_heading_with("pool") =>
-            {
-                let remedy = table.mapping.place(0).map_or_else(
-                    || format!("use {}", table.column_setting(column, "network")),
-                    |at| format!("delete format below {at}"),
-                );
-                Some((
-                    "format",
-                    format!("is read as a claim; if it is a network, {remedy}"),
-                ))
-            }
-            AddressRole::Range | AddressRole::Reserved
-                if !entry.is_dhcp
-                    && !pools.overlaps_dhcp_range(self.space_of(entry), entry.span) =>
-            {
-                let cells = self.cells_of(entry.row);
-                let own = cells
-                    .non_empty()
-                    .filter(|(at, _)| !entry.is_secondary || *at == column)
-                    .map(|(_, it)| it);
-                own.chain([self.column_of(entry).heading.as_str()]).any(|it| it.to_lowercase().contains("dhcp")).then(|| ("dhcp", "is claimed, and is no DHCP range of its pool; for that, map it as dhcp-range, or dhcp-first and dhcp-last".to_owned()))
-            }
-            _ => None,
-        }
-    }
-
-    /// Says which columns were guessed, and which are not read.
-    pub(crate) fn column_remarks(&self) -> Vec<String> {
-        let mut remarks = Vec::new();
-        for table in &self.tables {
-            let file = &table.grid.file;
-            remarks.extend(table.remarks().iter().map(|it| format!("{file}: {it}")));
-        }
-        // The tables of one file may have the same remarks.
-        let mut seen = HashSet::new();
-        remarks.retain(|remark| seen.insert(remark.clone()));
-        remarks
+        _ => None,
     }
 }
 
+/// Says which columns were guessed, and which are not read.
+pub(crate) fn column_remarks(tables: &ImportTables) -> Vec<String> {
+    let mut remarks = Vec::new();
+    for table in &tables.all {
+        let file = &table.grid.file;
+        remarks.extend(table.remarks().iter().map(|it| format!("{file}: {it}")));
+    }
+    // The tables of one file may have the same remarks.
+    let mut seen = HashSet::new();
+    remarks.retain(|remark| seen.insert(remark.clone()));
+    remarks
+}
+
 impl ClassifiedTable {
-    /// Messages about its columns.
+    /// The messages about the table's guessed and ignored columns.
     pub(super) fn remarks(&self) -> Vec<String> {
         let mut remarks = Vec::new();
         if matches!(self.grid.origin, TableSource::Title | TableSource::FreeText)
@@ -198,7 +196,7 @@ impl ClassifiedTable {
                     remarks.push(format!("the states in column {heading} are not stored"));
                     ""
                 }
-                // Its heading is for addresses, but it has something else.
+                // The column has a heading for addresses, but its cells are something else.
                 (None, ColumnMeaning::Ignored)
                     if !column.is_certain()
                         && column.content.cells > 0

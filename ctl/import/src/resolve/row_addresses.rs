@@ -23,14 +23,14 @@ pub(super) enum AddressRole {
     Reserved,
     /// A comment or an unknown column mentions the address, so it may be in use.
     Mentioned,
-    /// The row lists them, and they are not in use.
+    /// The row lists the addresses as unused.
     Free,
-    /// The network around the row's. It gets no entry.
+    /// A network that contains the row's network. It gets a pool, but no entry.
     Parent,
 }
 
 impl AddressRole {
-    /// Whether the addresses are claimed as they are, whatever else the cluster has there.
+    /// Whether the addresses are claimed as one block. A range, in contrast, is claimed around the addresses that are already held.
     pub(super) fn is_host(self) -> bool {
         matches!(self, Self::Native | Self::Host | Self::Extra)
     }
@@ -41,12 +41,12 @@ impl AddressRole {
     }
 }
 
-/// Some addresses of a row.
+/// One address, range or network of a row.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RowAddressSpan {
     pub(super) role: AddressRole,
     pub(super) span: AddressSpan,
-    /// The subnet that the row puts them in.
+    /// The subnet that the row states for the addresses.
     pub(super) subnet: Option<Prefix>,
     pub(super) column: usize,
 }
@@ -63,10 +63,10 @@ impl RowAddressSpan {
     }
 }
 
-/// Why a row is not imported. It may still name a gateway.
+/// Why a row is not imported. The gateway that a skipped row names is still imported.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum RowSkipReason {
-    /// It says that its addresses are free.
+    /// The row says that its addresses are free. The text is the reason to report, such as "its lease has expired".
     Free(String),
     Skipped(SkipReason),
     Invalid(RowFault),
@@ -81,13 +81,13 @@ impl RowSkipReason {
     }
 }
 
-/// The parts of a row, its own first.
+/// The addresses of a row. The first span is the one that the row is about.
 #[derive(Debug, Default)]
 pub(super) struct RowAddresses {
     pub(super) spans: Vec<RowAddressSpan>,
     pub(super) skip_reason: Option<RowSkipReason>,
     /// [`ColumnMeaning::First`] or [`ColumnMeaning::Last`] if the row marks an end of a range, as "DHCP start" does, and the
-    /// name that the other end must have. It is empty if the text itself speaks of a range.
+    /// name that the row of the other end must have. The name is empty if the text has a word such as "DHCP" or "range".
     pub(super) range_bound: Option<(ColumnMeaning, String)>,
 }
 

@@ -4,8 +4,9 @@ use std::collections::{HashMap, HashSet};
 
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
 
-use super::host_labels::ORIGINAL_DNS_NAME_ANNOTATION;
-use super::{AddressEntry, EntryDisposition, ImportTables};
+use super::entries::{AddressEntry, Entries, EntryDisposition};
+use super::host_labels::{ORIGINAL_DNS_NAME_ANNOTATION, entry_macs, takes_row_dns_name_and_mac};
+use super::tables::ImportTables;
 use crate::facts::details::Details;
 use crate::mapping::field::ColumnMeaning;
 use crate::text::address::AddressSpan;
@@ -13,78 +14,79 @@ use crate::text::sanitize_names::is_same_host;
 
 #[derive(Debug, Default)]
 pub(super) struct SharedLabels {
-    /// By space and address, the labels from the rows of later tables.
+    /// The labels that rows of later tables have for a host, by space and address.
     of_other_tables: HashMap<(u32, AddressSpan), Vec<(&'static str, String)>>,
-    /// The deprecated addresses whose DNS name an active one has.
+    /// The deprecated addresses that lose their DNS name, because an active address has the same name.
     superseded: HashSet<(u32, AddressSpan)>,
 }
 
-impl ImportTables {
-    /// Whether a `later` row with the same address is of the same host. A lease or a sighting may be of another machine.
-    pub(super) fn adds_labels(&self, first: &AddressEntry, later: &AddressEntry) -> bool {
-        let [(table, row), (other, other_row)] =
-            [first.row, later.row].map(|it| self.locate_row(it));
-        let (name, other_name) = (table.row_name(row), other.row_name(other_row));
-        let names_agree = other_name.is_empty()
-            || is_same_host(name, other_name)
-            || is_same_host(other_name, name);
-        !other.may_have_leases()
-            && (table.grid.file != other.grid.file
-                || (table.grid.headings != other.grid.headings && names_agree))
-    }
+/// Whether a `later` row with the same address describes the same host, and so may add labels. A lease or a sighting may be of
+/// another machine.
+pub(super) fn adds_labels(
+    tables: &ImportTables,
+    first: &AddressEntry,
+    later: &AddressEntry,
+) -> bool {
+    let [(table, row), (other, other_row)] = [first.row, later.row].map(|it| tables.locate_row(it));
+    let (name, other_name) = (table.row_name(row), other.row_name(other_row));
+    let names_agree =
+        other_name.is_empty() || is_same_host(name, other_name) || is_same_host(other_name, name);
+    !other.may_have_leases()
+        && (table.grid.file != other.grid.file
+            || (table.grid.headings != other.grid.headings && names_agree))
+}
 
-    pub(super) fn find_shared_labels(&self) -> SharedLabels {
-        let mut shared = SharedLabels::default();
-        let hosts = self
-            .entries
-            .iter()
-            .filter(|it| self.takes_row_dns_name_and_mac(it));
-        for entry in hosts.clone() {
-            let EntryDisposition::SameAs(first) = entry.disposition else {
-                continue;
-            };
-            let (table, row) = self.locate_row(entry.row);
-            if self.adds_labels(&self.entries[first as usize], entry) {
-                let cells = table.cells(row);
-                let labels = shared
-                    .of_other_tables
-                    .entry((entry.space, entry.span))
-                    .or_default();
-                labels.extend(table.row_dns_name(&cells).map(|it| (DNS_NAME_LABEL, it)));
-                labels.extend(self.entry_macs(entry).map(|it| (MAC_LABEL, it.join(", "))));
-            }
-        }
-        let name_of = |entry: &AddressEntry| {
-            let (table, row) = self.locate_row(entry.row);
-            Some((
-                entry.space,
-                entry.span.first.is_ipv4(),
-                table.row_dns_name(&table.cells(row))?,
-            ))
+pub(super) fn find_shared_labels(entries: &Entries) -> SharedLabels {
+    let mut shared = SharedLabels::default();
+    let hosts = entries
+        .all
+        .iter()
+        .filter(|it| takes_row_dns_name_and_mac(entries, it));
+    for entry in hosts.clone() {
+        let EntryDisposition::SameAs(first) = entry.disposition else {
+            continue;
         };
-        let (deprecated, active): (Vec<_>, Vec<_>) = hosts.partition(|entry| {
-            let ((table, row), state) = (self.locate_row(entry.row), &ColumnMeaning::State);
-            table.columns.has_column_meaning(state)
-                && table
-                    .cells(row)
-                    .first_with_meaning(state)
-                    .eq_ignore_ascii_case("deprecated")
-        });
-        if !deprecated.is_empty() {
-            let names: HashSet<_> = active.into_iter().filter_map(name_of).collect();
-            let superseded = deprecated
-                .into_iter()
-                .filter(|it| name_of(it).is_some_and(|it| names.contains(&it)));
-            shared
-                .superseded
-                .extend(superseded.map(|it| (it.space, it.span)));
+        let (table, row) = entries.tables.locate_row(entry.row);
+        if adds_labels(&entries.tables, &entries.all[first as usize], entry) {
+            let cells = table.cells(row);
+            let labels = shared
+                .of_other_tables
+                .entry((entry.space, entry.span))
+                .or_default();
+            labels.extend(table.row_dns_name(&cells).map(|it| (DNS_NAME_LABEL, it)));
+            labels.extend(entry_macs(entries, entry).map(|it| (MAC_LABEL, it.join(", "))));
         }
-        shared
     }
+    let name_of = |entry: &AddressEntry| {
+        let (table, row) = entries.tables.locate_row(entry.row);
+        Some((
+            entry.space,
+            entry.span.first.is_ipv4(),
+            table.row_dns_name(&table.cells(row))?,
+        ))
+    };
+    let (deprecated, active): (Vec<_>, Vec<_>) = hosts.partition(|entry| {
+        let ((table, row), state) = (entries.tables.locate_row(entry.row), &ColumnMeaning::State);
+        table.columns.has_column_meaning(state)
+            && table
+                .cells(row)
+                .first_with_meaning(state)
+                .eq_ignore_ascii_case("deprecated")
+    });
+    if !deprecated.is_empty() {
+        let names: HashSet<_> = active.into_iter().filter_map(name_of).collect();
+        let superseded = deprecated
+            .into_iter()
+            .filter(|it| name_of(it).is_some_and(|it| names.contains(&it)));
+        shared
+            .superseded
+            .extend(superseded.map(|it| (it.space, it.span)));
+    }
+    shared
 }
 
 impl SharedLabels {
-    /// Corrects the labels of a host.
+    /// Adds the labels that other rows have for a host, and removes a DNS name that has moved to another address.
     pub(super) fn apply(&self, entry: &AddressEntry, details: &mut Details) {
         let key = (entry.space, entry.span);
         for (label, value) in self.of_other_tables.get(&key).into_iter().flatten() {

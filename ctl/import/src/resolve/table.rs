@@ -1,7 +1,7 @@
 //! An imported table with classified columns, which yields the name, description and labels of each row.
 //!
-//! If two columns have the same meaning, the first non-empty one counts. The other one becomes a label with its heading as
-//! the key. Descriptions are joined.
+//! If two columns have the same meaning, the first cell that is not empty counts. The other cell becomes a label with its heading
+//! as the key. Descriptions are joined instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use api::host_labels::DNS_NAME_LABEL;
 use ctl_core::failure::CliError;
 use ipam_types::prefix::Prefix;
 
-use super::columns::TableColumns;
+use super::columns::{TableColumn, TableColumns};
 use crate::facts::details::Details;
 use crate::grid::{ImportTable, TableSource};
 use crate::mapping::column_statistics::ColumnStatistics;
@@ -32,25 +32,26 @@ pub(super) struct ClassifiedTable {
     pub(super) shift: i64,
     pub(super) in_use: InUse,
     pub(super) columns: TableColumns,
-    /// How its rows are read if it has ipamd's own headings.
+    /// The reader of the rows, if the table has ipamd's own headings.
     pub(super) native: Option<native_format::NativeColumns>,
-    /// The number of its first row among those of all tables.
+    /// The number of the table's first row among the rows of all tables.
     pub(super) first_row: usize,
     pub(super) is_kea: bool,
     pub(super) unknown_labels: &'static [&'static str],
-    /// A heading suggests that a DHCP server wrote it.
+    /// Whether a heading suggests that a DHCP server wrote the table.
     has_lease_heading: bool,
-    /// Every row has the state `available`, which then cannot mean that a network is unused.
+    /// Whether every row has the state `available`. The word then means that a network works, as in AWS, and not that it is unused.
     pub(super) is_all_available: bool,
     /// Networks that are named above the headings.
     pub(super) title_networks: Vec<Prefix>,
 }
 
-/// The cells of a row; placeholders such as "n/a" are empty.
+/// The cells of a row. A placeholder such as "n/a" is replaced with an empty cell.
 #[derive(Debug)]
 pub(super) struct RowCells<'a> {
-    columns: &'a TableColumns,
-    mapping: &'a TableMapping,
+    pub(super) table: &'a ClassifiedTable,
+    /// The index of the row in its table.
+    pub(super) row: usize,
     texts: Vec<&'a str>,
     pub(super) is_too_wide: bool,
 }
@@ -58,13 +59,13 @@ pub(super) struct RowCells<'a> {
 /// Why a row cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct RowFault {
-    /// `None` if the row is wrong as a whole.
+    /// The column of the wrong cell, or `None` if the row is wrong as a whole.
     pub(super) column: Option<usize>,
     pub(super) text: String,
     pub(super) kind: FaultKind,
 }
 
-/// The faults that have a remedy of their own.
+/// The kind of a fault, which decides the advice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FaultKind {
     NoNetwork,
@@ -102,13 +103,22 @@ impl RowFault {
 }
 
 impl<'a> RowCells<'a> {
+    pub(super) fn column(&self, index: usize) -> &'a TableColumn {
+        &self.table.columns.columns[index]
+    }
+
     pub(super) fn at(&self, column: usize) -> &'a str {
         self.texts.get(column).copied().unwrap_or_default()
     }
 
     /// The cells that are not empty, each with its column.
     pub(super) fn non_empty(&self) -> impl Iterator<Item = (usize, &'a str)> {
-        let cells = self.columns.order.iter().map(|at| (*at, self.at(*at)));
+        let cells = self
+            .table
+            .columns
+            .order
+            .iter()
+            .map(|at| (*at, self.at(*at)));
         cells.filter(|(_, cell)| !cell.is_empty())
     }
 
@@ -117,7 +127,7 @@ impl<'a> RowCells<'a> {
         meaning: &ColumnMeaning,
     ) -> impl Iterator<Item = (usize, &'a str)> {
         let all = self.non_empty();
-        all.filter(move |(column, _)| self.columns.columns[*column].meaning == *meaning)
+        all.filter(move |(column, _)| self.column(*column).meaning == *meaning)
     }
 
     pub(super) fn has(&self, meaning: &ColumnMeaning) -> bool {
@@ -130,15 +140,21 @@ impl<'a> RowCells<'a> {
             .map_or("", |(_, cell)| cell)
     }
 
-    /// The column with the mask for a column of addresses. A mask that belongs to none is for the row's first address of its family.
+    /// The column with the mask for a column of addresses. A column of masks that is not a companion applies to the row's first
+    /// address of the mask's family.
     pub(super) fn mask_column(&self, column: usize, is_first: bool) -> Option<usize> {
-        if let Some(own) = self.columns.companion(column, &ColumnMeaning::Mask) {
+        if let Some(own) = self.table.columns.companion(column, &ColumnMeaning::Mask) {
             return Some(own);
         }
         let mut masks = self.with_meaning(&ColumnMeaning::Mask);
-        let (at, mask) = masks.find(|(at, _)| !self.columns.is_companion(*at))?;
+        let (at, mask) = masks.find(|(at, _)| !self.table.columns.is_companion(*at))?;
         let is_ipv6 = |cell: &str| cell.matches(':').count() > 1;
-        let has_several = self.columns.indexes_with(&[ColumnMeaning::Address]).count() > 1;
+        let has_several = self
+            .table
+            .columns
+            .indexes_with(&[ColumnMeaning::Address])
+            .count()
+            > 1;
         let is_for_ipv4 = mask.starts_with("255.")
             || (has_several && address::parse_length_or_netmask(mask).is_some_and(|it| it <= 32));
         let applies = if is_ipv6(self.at(column)) {
@@ -152,7 +168,7 @@ impl<'a> RowCells<'a> {
         applies.then_some(at)
     }
 
-    /// The only network in the row's other columns of addresses that begins at a bare address.
+    /// The network that begins at the address `bare`, if the row's other cells have exactly one such network with its length.
     pub(super) fn network_with_length(&self, bare: AddressItem) -> Option<AddressItem> {
         let mut networks = self
             .with_meaning(&ColumnMeaning::Other)
@@ -162,7 +178,7 @@ impl<'a> RowCells<'a> {
         networks.next().filter(|_| networks.next().is_none())
     }
 
-    /// Parses the `text` of a column with its mask.
+    /// Parses the `text` of a cell, with the mask that the row or the mapping has for its column.
     pub(super) fn parse_addresses(
         &self,
         column: usize,
@@ -184,20 +200,18 @@ impl<'a> RowCells<'a> {
     fn with_table_mask(&self, item: AddressItem, column: usize) -> AddressItem {
         let span = item.span();
         let length = if span.first.is_ipv4() {
-            self.mapping.ipv4_mask
+            self.table.mapping.ipv4_mask
         } else {
-            self.mapping.ipv6_mask
+            self.table.mapping.ipv6_mask
         };
         let subnet = length
             .and_then(|it| Prefix::around(span.first, it))
             .filter(|it| it.contains_address(span.last));
-        match (item, self.columns.meaning(column)) {
+        match (item, self.table.columns.meaning(column)) {
             (_, ColumnMeaning::Parent) => item,
             (AddressItem::Host(host, None), meaning)
                 if *meaning == ColumnMeaning::Network
-                    || self.columns.columns[column]
-                        .content
-                        .has_networks_without_length() =>
+                    || self.column(column).content.has_networks_without_length() =>
             {
                 AddressItem::host_or_network(host, subnet)
             }
@@ -279,16 +293,16 @@ impl ClassifiedTable {
             };
         }
         RowCells {
-            columns: &self.columns,
-            mapping: &self.mapping,
+            table: self,
+            row,
             texts: cells,
             is_too_wide,
         }
     }
 
-    /// The number of a row among those of all tables.
+    /// The number of a row among the rows of all tables.
     pub(super) fn row_number(&self, row: usize) -> u32 {
-        super::to_u32_index(self.first_row + row)
+        to_u32_index(self.first_row + row)
     }
 
     /// Whether the reader of ipamd's own format takes a column.
@@ -297,24 +311,24 @@ impl ClassifiedTable {
         field.is_some_and(Option::is_some)
     }
 
-    /// A file of leases is a log: the last line about an address counts.
+    /// Whether the table is a lease file. Such a file is a log, in which the last line about an address counts.
     pub(super) fn is_lease_log(&self) -> bool {
         self.columns.has_column_meaning(&ColumnMeaning::Expires)
     }
 
-    /// Whether its rows may be leases. Those of Windows come mixed with reservations.
+    /// Whether the table's rows may be leases. Windows mixes its leases with reservations, so they need not all be leases.
     pub(super) fn may_have_leases(&self) -> bool {
         self.is_lease_log() || self.has_lease_heading || self.grid.origin == TableSource::FreeText
     }
 
-    /// Whether it has the leases of Kea, dhcpd or dnsmasq.
+    /// Whether the table has the leases of Kea, dhcpd or dnsmasq.
     pub(super) fn is_of_dhcp_leases(&self) -> bool {
         (self.is_kea || self.grid.origin == TableSource::HostsOrLeases)
             && self.columns.has_column_meaning(&ColumnMeaning::Expires)
     }
 
-    /// Whether a block in this column has a holder, as an address has: a delegated prefix, the prefix of a cloud's network
-    /// interface, or an `address` with a length.
+    /// Whether the blocks in a column become claims instead of pools. This holds for a delegated prefix, for the prefix of a
+    /// cloud's network interface, and for a JSON object's `address` with a length.
     pub(super) fn blocks_are_claims(&self, column: usize) -> bool {
         let column = &self.columns.columns[column];
         let list = self
@@ -334,7 +348,7 @@ impl ClassifiedTable {
         self.grid.origin == TableSource::Sheet && !self.is_kea
     }
 
-    /// The space that a row names; empty for the default.
+    /// The space that a row names, or an empty text for the default space.
     pub(super) fn row_space_name(&self, row: usize) -> String {
         if !self.columns.has_column_meaning(&ColumnMeaning::Space) {
             return self
@@ -366,7 +380,8 @@ impl ClassifiedTable {
             .map_or("", |(_, cell)| cell)
     }
 
-    /// The networks that its cells name above a line. Of nested ones in one cell, any could be the hosts'.
+    /// The networks that the table's cells name above a line. A cell with nested networks is left out, because any of them could be
+    /// the hosts' network.
     pub(super) fn networks_above(&self, line: u64) -> Vec<Prefix> {
         let cells = (0..self.grid.index_of_line(line)).flat_map(|row| self.grid.cells(row));
         let networks = cells.map(|cell| {
@@ -413,7 +428,7 @@ impl ClassifiedTable {
             let Some((_, before)) = first.iter().find(|(before, _)| *before == meaning) else {
                 first.push((meaning, cell));
                 if let ColumnMeaning::Label(key) = meaning {
-                    // Programs that count write a VLAN as `30.0`.
+                    // A spreadsheet may have saved VLAN 30 as `30.0`.
                     let number = parse_integer_cell(cell).filter(|_| key == "vlan");
                     let text = number.map_or_else(|| cell.to_owned(), |number| number.to_string());
                     labels.insert(key.clone(), text);
@@ -447,4 +462,9 @@ impl ClassifiedTable {
         }
         labels
     }
+}
+
+/// Converts the index of a row, column or entry to the type in which entries store it.
+pub(super) fn to_u32_index(number: usize) -> u32 {
+    u32::try_from(number).expect("what is in memory has fewer than 2^32 rows")
 }

@@ -1,22 +1,15 @@
 //! Applies the network of a table: completes its last octets, and gives the network a pool.
 
-use ipam_types::prefix::Prefix;
-
-use super::ImportTables;
-use super::row_addresses::AddressRole;
-use super::table::ClassifiedTable;
-
 use crate::grid::{ImportTable, InputRow, TableSource};
-use crate::inventory::pools::ImportPoolIndex;
 use crate::mapping::cut::MappedTable;
 use crate::mapping::field::{ColumnMeaning, Field};
 use crate::mapping::network::{TableNetwork, is_partial_address};
 use crate::mapping::{ColumnMapping, TableMapping};
 use crate::text::address::{self, has_address_cell};
-use crate::text::sanitize_names::sanitize_name;
 use crate::text::status_words::{is_no, is_yes};
 
-/// Writes out the last octets. One outside of the network stays as it is, which stops the import.
+/// Returns the grid with each last octet written as a full address. An octet outside the network stays as it is, and later stops
+/// the import.
 pub(super) fn complete_octets(
     grid: &ImportTable,
     mapping: &TableMapping,
@@ -79,7 +72,7 @@ pub(super) fn complete_octets(
     completed
 }
 
-/// The table with the one row that `network` and `pool` stand for.
+/// Turns the keys `network` and `pool` of a mapping into a table with one row, so that they are read like any network's row.
 pub(super) fn pool_table(
     MappedTable {
         grid,
@@ -129,66 +122,4 @@ pub(super) fn pool_table(
         mapping,
         shift: 0,
     })
-}
-
-impl ImportTables {
-    /// Completes the last octets that have no network from `--pool`, which exists or has a row.
-    pub(crate) fn complete_octets_from_pool(&mut self, name: &str, pools: &ImportPoolIndex) {
-        let lacks_network = |table: &ClassifiedTable| {
-            let mut hosts = table
-                .columns
-                .indexes_with(&[ColumnMeaning::Address])
-                .map(|at| &table.columns.columns[at].content);
-            table.mapping.network.is_none()
-                && table.is_hand_written()
-                && hosts.any(|it| it.is_majority(it.numbers + it.octet_ranges))
-        };
-        if !self.tables.iter().any(lacks_network) {
-            return;
-        }
-        let mut blocks: Vec<Prefix> = pools.forced_blocks().collect();
-        if blocks.is_empty() {
-            let rows = self
-                .tables
-                .iter()
-                .flat_map(|table| (0..table.grid.len()).map(move |row| (table, row)));
-            let named = rows.filter(|(table, row)| {
-                sanitize_name(table.row_name(*row)).is_some_and(|it| it == name)
-            });
-            let own =
-                named.filter_map(|(table, row)| table.row_addresses(row).spans.first().copied());
-            blocks.extend(
-                own.filter(|it| it.role == AddressRole::Network)
-                    .map(|it| it.span.smallest_enclosing_block()),
-            );
-        }
-        let [block] = blocks[..] else { return };
-        for table in self.tables.iter_mut().filter(|it| lacks_network(it)) {
-            table.grid = complete_octets(
-                &table.grid,
-                &table.mapping,
-                TableNetwork {
-                    block,
-                    has_length: false,
-                },
-            );
-        }
-    }
-
-    /// Adds each table's network to those without a row.
-    pub(super) fn add_table_networks(&mut self) {
-        for entries in self.entries.chunk_by(|one, other| one.row == other.row) {
-            let entry = entries[0];
-            if let Some(network) = self
-                .table_of(entry.row)
-                .mapping
-                .network
-                .filter(|it| it.has_length)
-            {
-                self.rowless_networks
-                    .entry((entry.space, network.block))
-                    .or_insert(entry.row);
-            }
-        }
-    }
 }

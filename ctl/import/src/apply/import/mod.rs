@@ -43,7 +43,7 @@ impl ImportRun<'_> {
         let mut steps = self.planner.finish_networks(&mut self.loader.pools);
         if self.vlans.is_none() && steps.iter().any(VlanPlan::concerns) {
             let existing = Inventory::load_pools_only(&self.context.client, self.tenant).await?;
-            self.vlans = Some(VlanPlan::new(existing.pools.values()));
+            self.vlans = Some(VlanPlan::new(existing.pools().values()));
         }
         if let Some(vlans) = &mut self.vlans {
             for warning in vlans.settle(&mut steps) {

@@ -83,25 +83,17 @@ impl ImportRun<'_> {
         &self,
         rows: &[RowRef],
     ) -> Result<BTreeSet<(String, Prefix)>, CliError> {
-        let (client, tenant) = (&self.client, self.tenant);
-        let page = |filter| async move { client.pool_list(tenant, &filter).await };
-        let (all, _) = collect(Filter::new(), None, page).await?;
-        let (mut pools, mut spaces) = (ImportPoolIndex::default(), BTreeMap::new());
-        for pool in &all {
+        let pools = ImportPoolIndex::default()
+            .reload(&self.client, self.tenant)
+            .await?;
+        let mut spaces = BTreeMap::new();
+        for pool in pools.existing().values() {
             let aliases = pool.status.aliases.iter().map(|alias| alias.name.as_str());
             spaces.extend(
                 aliases
                     .chain([pool.name.as_str()])
                     .map(|name| (name, &pool.status.space)),
             );
-        }
-        for space in spaces.values().collect::<BTreeSet<_>>() {
-            let inside: Vec<_> = all
-                .iter()
-                .filter(|pool| pool.status.space == **space)
-                .cloned()
-                .collect();
-            pools.replace_space_pools(space, &inside);
         }
         let mut blocks = BTreeSet::new();
         let all_spaces: BTreeSet<&Name> = spaces.values().copied().collect();
@@ -133,8 +125,9 @@ impl ImportRun<'_> {
                 pool.name.as_str() == row.pool && !wanted.iter().any(has)
             };
             let is_unknown = !row.pool.is_empty() && !spaces.contains_key(row.pool.as_str());
-            let is_doubtful =
-                row.origin.generation.is_some() || is_unknown || all.iter().any(is_elsewhere);
+            let is_doubtful = row.origin.generation.is_some()
+                || is_unknown
+                || pools.existing().values().any(is_elsewhere);
             for space in all_spaces.iter().filter(|it| **it == space || is_doubtful) {
                 for part in wanted
                     .iter()

@@ -57,7 +57,7 @@ impl<'a> Rehearsal<'a> {
             tenant,
             inventory: plan.inventory,
             allocations: plan.allocations,
-            result: Inventory::new(plan.inventory.pools.values().cloned().collect(), tenant),
+            result: Inventory::new(plan.inventory.index.clone()),
             changed: BTreeSet::new(),
             has_deleted: false,
             added: BTreeMap::new(),
@@ -94,7 +94,7 @@ impl<'a> Rehearsal<'a> {
                 .map(|it| it.cidr.as_str().into())
                 .collect();
         }
-        let parent = self.result.pools.get(&shown(row.parent.as_ref()));
+        let parent = self.result.pools().get(&shown(row.parent.as_ref()));
         Ok(
             pool_outcome(self.client.pool_recover(self.tenant, &root).await)?.map(|mut pool| {
                 let space = row
@@ -119,7 +119,7 @@ impl<'a> Rehearsal<'a> {
         let Some(parent) = pool.parent.as_ref() else {
             let mut roots = self
                 .result
-                .pools
+                .pools()
                 .values()
                 .filter(|it| it.parent.is_none() && it.status.space == pool.status.space);
             let other = roots.find(|it| {
@@ -151,7 +151,7 @@ impl<'a> Rehearsal<'a> {
     /// Whether a node would answer for another pool than the real run has.
     fn is_predicted(&self, pool: &PoolRef) -> bool {
         pool.tenant.is_none()
-            && (self.changed.contains(&pool.name) || !self.result.pools.contains_key(&pool.name))
+            && (self.changed.contains(&pool.name) || !self.result.pools().contains_key(&pool.name))
     }
 
     fn predict(
@@ -161,7 +161,7 @@ impl<'a> Rehearsal<'a> {
         claim: &ClaimCreate,
         block: Prefix,
     ) -> Option<Refusal> {
-        let Some(pool) = self.result.pools.get(name) else {
+        let Some(pool) = self.result.pools().get(name) else {
             return Some(Refusal::new(format!("There is no pool {name}.")));
         };
         let is_kept = |it: &&ClaimSummary| {
@@ -196,7 +196,7 @@ impl<'a> Rehearsal<'a> {
     fn reserved_in(&self, name: &str) -> Reserved {
         let around = self.result.pool_and_ancestors(name).skip(1);
         self.result
-            .pools
+            .pools()
             .get(name)
             .map(|it| reserved_ranges(it, around.flat_map(reserved_routers)))
             .unwrap_or_default()
@@ -219,7 +219,7 @@ impl<'a> Rehearsal<'a> {
 
     fn remember_pool(&mut self, pool: Pool) {
         self.changed.insert(pool.name.to_string());
-        self.result.pools.insert(pool.name.to_string(), pool);
+        self.result.index.put_pool(pool);
     }
 }
 
@@ -239,7 +239,7 @@ impl Target for Rehearsal<'_> {
         let depends_on_writes = self.has_deleted
             || self.changed.contains(&parent)
             || blocking.iter().any(|it| self.released.contains(it));
-        let outcome = if self.result.pools.contains_key(&row.name) {
+        let outcome = if self.result.pools().contains_key(&row.name) {
             Err(Refusal::new(format!(
                 "Pool {} exists with other blocks.",
                 row.name
@@ -279,11 +279,12 @@ impl Target for Rehearsal<'_> {
         exports: &BTreeMap<Name, PoolCreate>,
     ) -> Result<(), CliError> {
         for (name, row) in exports {
-            if let Some(pool) = self.result.pools.get_mut(name.as_str()) {
+            if let Some(mut pool) = self.result.pools().get(name.as_str()).cloned() {
                 pool.exclude.clone_from(&row.exclude);
                 pool.status
                     .former_addresses
                     .clone_from(&row.former_addresses);
+                self.result.index.put_pool(pool);
             }
         }
         Ok(())
@@ -337,7 +338,7 @@ impl Target for Rehearsal<'_> {
                 self.replaced
                     .extend(self.in_the_way(claim, block).iter().map(|it| it.generation));
                 // A claim may have carved a pool that the result lacks.
-                let known = Some(pool).filter(|it| self.result.pools.contains_key(*it));
+                let known = Some(pool).filter(|it| self.result.pools().contains_key(*it));
                 self.added
                     .entry(known.cloned().unwrap_or_default())
                     .or_default()

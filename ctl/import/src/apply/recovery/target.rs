@@ -85,7 +85,7 @@ impl Target for Live<'_> {
     ) -> Result<(), CliError> {
         for pool in Inventory::load_pools_only(self.client, self.tenant)
             .await?
-            .pools
+            .pools()
             .values()
         {
             let patch = exports

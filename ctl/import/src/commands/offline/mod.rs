@@ -7,7 +7,7 @@ use api::requests::{ClaimCreate, PoolCreate};
 use ctl_core::failure::CliError;
 use ipam_types::name::Name;
 
-use super::tables::resolve_tables;
+use super::tables::{ResolvedTables, resolve_tables};
 use crate::args::Task;
 use crate::facts::Item;
 use crate::facts::server_hosts::merge_hosts;
@@ -20,7 +20,7 @@ use crate::plan::step::ImportStep;
 use crate::read::open::read_import_file;
 use crate::read::options::{FreeTextMode, ReadOptions};
 use crate::read::tables::map_tables;
-use crate::resolve::ImportTables;
+use crate::resolve::{self, ImportTables, TableFacts};
 
 /// What a file asks of an empty tenant.
 #[derive(Debug, Default, PartialEq)]
@@ -67,27 +67,32 @@ impl OfflinePlan {
         file.servers.resolve_all_names().map_err(CliError::File)?;
         let mapped = map_tables(vec![(path.to_owned(), file.cells)], &reading)?;
         file.scanned.extend(mapped.rewritten);
-        let mut tables = ImportTables::new(mapped.tables, mapped.left_out, space, Task::Import)?;
-        let pools = resolve_tables(
-            &mut tables,
+        let tables = ImportTables::new(mapped.tables, mapped.left_out, space, Task::Import)?;
+        let ResolvedTables {
+            mut assignment,
+            pools,
+            mut notes,
+        } = resolve_tables(
+            tables,
             &mut items,
             &file.servers,
             ImportPoolIndex::default(),
             space,
         );
         let stops = [
-            tables.unreadable_row_messages(),
-            tables.leasable_address_messages(&pools),
-            tables
-                .account_for_addresses(&file.scanned, &pools, true)
-                .fatal_errors,
-            tables.check_plan(&pools),
+            resolve::unreadable_row_messages(&assignment),
+            resolve::leasable_address_messages(&assignment, &pools),
+            resolve::account_for_addresses(&assignment, &file.scanned, &pools, true).fatal_errors,
+            resolve::check_plan(&assignment, &pools, &mut notes),
         ];
         let is_stopped = stops.iter().any(|it| !it.is_empty())
-            || tables
-                .find_addresses_left_free(&pools)
+            || resolve::find_addresses_left_free(&assignment, &pools)
                 .iter()
                 .any(|it| it.is_fatal);
+        let guessed = mapping
+            .is_none()
+            .then(|| assignment.written_mapping("mapping"));
+        let tables = TableFacts::new(assignment);
         let subnets = &file.servers.subnets;
         items.extend(
             subnets
@@ -123,7 +128,6 @@ impl OfflinePlan {
                 plan.add(step);
             }
         }
-        let guessed = mapping.is_none().then(|| tables.written_mapping("mapping"));
         Ok((plan, guessed.unwrap_or_default()))
     }
 

@@ -20,16 +20,20 @@ fn check_table_import(text: &str, expected: &Expect) {
     let cells =
         read_text_file(Path::new("f"), text.as_bytes(), &options, &mut |_, _| true).unwrap();
     let mapped = map_tables(vec![("f".into(), cells)], &options).unwrap();
-    let mut sheets =
-        ImportTables::new(mapped.tables, mapped.left_out, &space, Task::Import).unwrap();
+    let tables = ImportTables::new(mapped.tables, mapped.left_out, &space, Task::Import).unwrap();
     let (mut items, servers) = (Vec::new(), crate::facts::servers::ServerFacts::default());
-    let pools = resolve_tables(
-        &mut sheets,
+    let ResolvedTables {
+        assignment,
+        pools,
+        mut notes,
+    } = resolve_tables(
+        tables,
         &mut items,
         &servers,
         ImportPoolIndex::default(),
         &space,
     );
+    let sheets = TableFacts::new(assignment);
     items.extend((0..sheets.row_count()).flat_map(|row| sheets.row_items(row, &pools, &tenant)));
     let pool = Some(PoolRef {
         tenant: None,
@@ -45,16 +49,16 @@ fn check_table_import(text: &str, expected: &Expect) {
         |_, _| Vec::new(),
         &options,
     );
-    let stops = sheets.check_plan(&pools);
-    let mut messages = [sheets.column_remarks(), sheets.notes.clone()].concat();
+    let assignment = sheets.assignment();
+    let stops = resolve::check_plan(assignment, &pools, &mut notes);
+    let mut messages = [resolve::column_remarks(sheets.tables()), notes].concat();
     messages.extend(stops);
     messages.extend(
-        sheets
-            .unreadable_row_messages()
+        resolve::unreadable_row_messages(assignment)
             .iter()
             .map(|row| format!("stop: {row}")),
     );
-    for finding in sheets.find_addresses_left_free(&pools) {
+    for finding in resolve::find_addresses_left_free(assignment, &pools) {
         let kind = if finding.is_fatal { "stop" } else { "note" };
         let message = finding.message().unwrap();
         messages.push(format!("{kind}: {}", message.split(". ").next().unwrap()));

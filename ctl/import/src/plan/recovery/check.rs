@@ -20,7 +20,7 @@ pub(crate) fn find_free_evidence(
 ) -> Vec<RecoveryReportRow> {
     // A child pool is an allocation of its parent, so the free ranges of a space do not overlap.
     let mut free = BTreeMap::new();
-    for (name, pool) in &inventory.pools {
+    for (name, pool) in inventory.pools() {
         for cidr in &pool.status.allocated_cidrs {
             for range in Range::from(cidr.0).without(held(name, cidr.0)) {
                 free.insert((&pool.status.space, range.first), (range, name));

@@ -200,6 +200,6 @@ pub(crate) fn space_of_evidence<'a>(
     one: &'a Evidence,
 ) -> Option<&'a Name> {
     let pool = one.pool.as_deref().unwrap_or_default();
-    let known = inventory.pools.get(pool).map(|it| &it.status.space);
+    let known = inventory.pools().get(pool).map(|it| &it.status.space);
     known.or((!pool.contains('/')).then_some(&one.space))
 }

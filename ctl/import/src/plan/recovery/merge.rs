@@ -78,7 +78,7 @@ pub(super) fn merge_rows(
                 .and_then(|it| inventory.resolve_alias(it, block))
                 .unwrap_or_else(|| shown(named));
             let space = inventory
-                .pools
+                .pools()
                 .get(&pool)
                 .map(|it| &it.status.space)
                 .or(index.space_of_pool(&pool));

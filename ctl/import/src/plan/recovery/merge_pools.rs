@@ -65,7 +65,7 @@ pub(super) fn merge_pools(
                 }
                 add_reserved(first, other);
                 // An existing pool gets the settings of its resource, too.
-                if location.origin.terraform.is_some() && inventory.pools.contains_key(&name) {
+                if location.origin.terraform.is_some() && inventory.pools().contains_key(&name) {
                     resources.push(other);
                     continue;
                 }

@@ -21,7 +21,7 @@ pub(crate) mod spaces;
 mod steps;
 pub(crate) mod summary;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use api::plural::counted;
 use api::views::{Pool, TenantRecovery};
@@ -40,7 +40,6 @@ use crate::facts::servers::ServerFacts;
 use crate::facts::{Fact, Item};
 use crate::inventory::allocations::Allocations;
 use crate::inventory::claims::Inventory;
-use crate::inventory::pools::ImportPoolIndex;
 
 /// A restored tenant.
 #[derive(Debug)]
@@ -48,8 +47,6 @@ pub(crate) struct Restored {
     pub(crate) recovery: TenantRecovery,
     pub(crate) inventory: Inventory,
     pub(crate) allocations: Allocations,
-    /// The pools of the spaces that the facts may be in.
-    pub(crate) pools: ImportPoolIndex,
 }
 
 struct MergedRows {
@@ -104,7 +101,7 @@ pub(crate) fn plan_recovery<'a>(
         flags,
     );
     (plan.replaced_pools, plan.coverage.doubts) = (replaced, doubts);
-    let mut vlans = VlanPlan::new(restored.inventory.pools.values());
+    let mut vlans = VlanPlan::new(restored.inventory.pools().values());
     plan.notes.extend(vlans.settle(&mut rows.steps));
     compare_steps(rows.steps.into_iter().zip(rows.verdicts), &mut plan);
     plan.finish();
@@ -117,9 +114,8 @@ fn place_and_merge(
     restored: &Restored,
     options: &PlanOptions,
 ) -> Result<MergedRows, CliError> {
-    let (inventory, mut pools) = (&restored.inventory, restored.pools.clone());
-    servers::add_server_facts(&mut items, servers, inventory, &pools, options)
-        .map_err(CliError::File)?;
+    let (inventory, mut pools) = (&restored.inventory, restored.inventory.index.clone());
+    servers::add_server_facts(&mut items, servers, inventory, options).map_err(CliError::File)?;
     spaces::choose_spaces(&mut items, &pools, &options.space);
     let (mut steps, evidence) =
         evidence::place_facts(items, &mut pools, inventory, &restored.allocations, options);
@@ -137,24 +133,11 @@ impl Restored {
     fn remove_pools(&mut self, names: &[Name]) -> Vec<Pool> {
         let removed: Vec<Pool> = names
             .iter()
-            .map(|it| self.inventory.pools[it.as_str()].clone())
+            .map(|it| self.inventory.pools()[it.as_str()].clone())
             .collect();
         for pool in &removed {
             self.inventory.remove_pool_subtree(&pool.name);
             self.allocations.remove_pool_subtree(pool, &self.inventory);
-        }
-        for space in removed
-            .iter()
-            .map(|it| &it.status.space)
-            .collect::<BTreeSet<_>>()
-        {
-            let rest = self
-                .inventory
-                .pools
-                .values()
-                .filter(|it| it.status.space == *space);
-            self.pools
-                .replace_space_pools(space, &rest.cloned().collect::<Vec<_>>());
         }
         removed
     }

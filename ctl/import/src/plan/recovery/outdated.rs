@@ -180,7 +180,7 @@ pub(crate) fn pools_contradicting_export(
         let above = root
             .parent
             .as_ref()
-            .and_then(|it| inventory.pools.get(&it.to_string()));
+            .and_then(|it| inventory.pools().get(&it.to_string()));
         root.space
             .clone()
             .or(above.map(|it| it.status.space.to_string()))
@@ -245,7 +245,7 @@ pub(crate) fn pools_contradicting_export(
         .map(|claim| claim.pool.as_str())
         .chain(
             inventory
-                .pools
+                .pools()
                 .values()
                 .filter(|pool| !pool.is_closed())
                 .map(|pool| pool.name.as_str()),
@@ -253,7 +253,7 @@ pub(crate) fn pools_contradicting_export(
         .flat_map(|pool| inventory.pool_and_ancestors(pool).map(|it| &it.name))
         .collect();
     let pools = inventory
-        .pools
+        .pools()
         .values()
         .filter(|pool| !in_use.contains(&pool.name) && contradicts(pool));
     let outdated: BTreeSet<&Name> = pools.map(|pool| &pool.name).collect();

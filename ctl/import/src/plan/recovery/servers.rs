@@ -14,7 +14,7 @@ use crate::facts::servers::{HostFact, HostSource, ServerFacts, SubnetFact};
 use crate::facts::{Fact, Item, Subject};
 use crate::inventory::claims::{ClaimSummary, Inventory};
 use crate::inventory::dhcp_ranges::supports_ranges_and_routers;
-use crate::inventory::pools::{ImportPoolIndex, is_host_address};
+use crate::inventory::pools::is_host_address;
 use crate::plan::options::PlanOptions;
 use crate::plan::settings::{RANGES_FIELD, Setting, differing_settings};
 
@@ -25,9 +25,9 @@ pub(super) fn add_server_facts(
     items: &mut Vec<Item>,
     mut servers: ServerFacts,
     inventory: &Inventory,
-    index: &ImportPoolIndex,
     options: &PlanOptions,
 ) -> Result<(), String> {
+    let index = &inventory.index;
     servers.resolve_all_names()?;
     servers
         .hosts
@@ -38,16 +38,16 @@ pub(super) fn add_server_facts(
     let forced = options
         .pool
         .as_ref()
-        .and_then(|it| inventory.pools.get(&it.to_string()));
+        .and_then(|it| inventory.pools().get(&it.to_string()));
     let is_in_space = |pool: &&Pool| {
         index.searches_all_spaces()
             || pool.status.space == *forced.map_or(&options.space, |it| &it.status.space)
     };
-    let pools: Vec<&Pool> = inventory.pools.values().filter(is_in_space).collect();
+    let pools: Vec<&Pool> = inventory.pools().values().filter(is_in_space).collect();
     if !servers.is_empty() {
         let claims = inventory.claims.values().filter(|it| {
             inventory
-                .pools
+                .pools()
                 .get(&it.pool)
                 .is_some_and(|pool| is_in_space(&pool))
         });

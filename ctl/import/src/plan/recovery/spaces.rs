@@ -11,7 +11,6 @@ use ipam_types::prefix::Prefix;
 use crate::facts::origin::SourceLine;
 use crate::facts::{Fact, Fault, Item, Network, SpaceHint, Subject};
 use crate::inventory::agents::format_name_list;
-use crate::inventory::claims::Inventory;
 use crate::inventory::pools::ImportPoolIndex;
 use crate::plan::layout::with_networks;
 
@@ -55,10 +54,9 @@ pub(super) fn choose_spaces(items: &mut Vec<Item>, pools: &ImportPoolIndex, defa
 /// Fails if a column `pool` that is not read says where a row belongs, and the row could land elsewhere without it.
 pub(crate) fn check_unread_pool_cells(
     cells: &[(SourceLine, String)],
-    inventory: &Inventory,
     pools: &ImportPoolIndex,
 ) -> Result<(), String> {
-    let own = inventory.pools.values();
+    let own = pools.existing().values();
     let spaces: BTreeSet<_> = own.map(|pool| &pool.status.space).collect();
     let has_choice = spaces.len() > 1 || pools.shared_pools().next().is_some();
     // The cell need not name an existing pool: it may be mistyped, or the backup may lack the pool.

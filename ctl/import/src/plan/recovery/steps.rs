@@ -11,7 +11,8 @@ use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
 
 use crate::facts::origin::TerraformResource;
-use crate::inventory::claims::{Inventory, drop_own_tenant, is_node_block_pool, terraform_marker};
+use crate::inventory::claims::{Inventory, is_node_block_pool, terraform_marker};
+use crate::inventory::pools::drop_own_tenant;
 use crate::plan::step::ImportStep;
 
 pub(crate) fn prepare_steps(
@@ -163,7 +164,7 @@ fn follow_aliases(steps: &mut [ImportStep]) {
 fn rename_host_blocks(steps: &mut [ImportStep], inventory: &Inventory) {
     let mut by_place = BTreeMap::new();
     for (name, pool) in inventory
-        .pools
+        .pools()
         .iter()
         .filter(|(_, it)| is_node_block_pool(it))
     {

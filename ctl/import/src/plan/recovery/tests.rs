@@ -20,7 +20,7 @@ use crate::facts::{Item, Subject};
 use crate::inventory::allocations::{Allocations, BlockUse, TakenBlock};
 use crate::inventory::claims::{labelled_dns_name, labelled_macs};
 use crate::plan::testing::{
-    RESTORE_REVISION, TIME, block, claim, host, index, inventory, mac, options, origin, range,
+    RESTORE_REVISION, TIME, block, claim, host, inventory, mac, options, origin, range,
 };
 
 const LOST: u128 = 1;
@@ -170,7 +170,6 @@ fn restored(backup: &[Line]) -> Restored {
         recovery: serde_json::from_value(recovery).unwrap(),
         inventory: inventory(&claims),
         allocations,
-        pools: index(),
     }
 }
 

@@ -231,7 +231,7 @@ fn tenant_recovery_status(
     state: TenantRecovery,
 ) -> TenantRecoveryStatus {
     let closed = || {
-        let pools = inventory.pools.iter();
+        let pools = inventory.pools().iter();
         pools.filter(|(_, pool)| pool.is_closed() && !is_node_block_pool(pool))
     };
     let with_pods = &pools_of_pods(inventory) - &pools_of_services(inventory);

@@ -311,7 +311,7 @@ impl<'a> RecoveryDiff<'a> {
 
     /// Whether the row is a user of a larger claim, such as a host in a claimed subnet, and not its successor.
     fn is_host_inside_claim(&self, location: &RowRef, block: Prefix, held: &ClaimSummary) -> bool {
-        let pool = self.inventory.pools.get(&held.pool);
+        let pool = self.inventory.pools().get(&held.pool);
         let is_of_hosts =
             pool.is_some_and(|pool| pool.status.default_prefix_length == Some(block.length()));
         let is_host = block.is_single() && !is_of_hosts && location.origin.generation.is_none();

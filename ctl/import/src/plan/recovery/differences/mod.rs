@@ -242,7 +242,7 @@ impl<'a> RecoveryDiff<'a> {
 
     /// Another tenant's pool is not in the inventory, and may be closed.
     fn is_pool_closed_or_unknown(&self, pool: &str) -> bool {
-        self.inventory.pools.get(pool).is_none_or(Pool::is_closed)
+        self.inventory.pools().get(pool).is_none_or(Pool::is_closed)
     }
 
     /// The number of rows that cannot be read or applied.

@@ -26,7 +26,7 @@ impl RecoveryDiff<'_> {
             .coverage
             .doubts
             .keys()
-            .filter(|it| inventory.pools.contains_key(*it));
+            .filter(|it| inventory.pools().contains_key(*it));
         let mut pools: BTreeSet<&String> = self
             .pools_with_claims
             .union(&self.described_pools)
@@ -43,7 +43,7 @@ impl RecoveryDiff<'_> {
             .map(|(_, row)| (row.name.as_str(), row))
             .collect();
         let decided = pools.into_iter().map(|pool| {
-            let known = inventory.pools.get(pool);
+            let known = inventory.pools().get(pool);
             let is_listed = self.coverage.has_holders(pool) || self.is_exported(pool);
             // A client without evidence may have begun to use other pools after the backup.
             let elsewhere = with_other_clients.values().next().filter(|_| !self.terraform_pools.contains(pool) && !self.is_exported(pool));

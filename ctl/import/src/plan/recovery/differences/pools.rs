@@ -63,9 +63,9 @@ impl RecoveryDiff<'_> {
         }
         let blocks = pool.cidrs.iter().map(|one| one.cidr.clone());
         let blocks: Vec<String> = blocks.chain(pool.cidr.clone()).collect();
-        let known = self.inventory.pools.get(&pool.name);
+        let known = self.inventory.pools().get(&pool.name);
         let parent = pool.parent.as_ref();
-        let parent = parent.and_then(|parent| self.inventory.pools.get(&parent.to_string()));
+        let parent = parent.and_then(|parent| self.inventory.pools().get(&parent.to_string()));
         let space = (pool.space.as_deref()).or(parent.map(|it| it.status.space.as_str()));
         if let Some((known, space)) = known.zip(space)
             && known.status.space.as_str() != space
@@ -93,7 +93,7 @@ impl RecoveryDiff<'_> {
         let has_former_name = pool
             .aliases
             .iter()
-            .filter_map(|it| self.inventory.pools.get(&it.name))
+            .filter_map(|it| self.inventory.pools().get(&it.name))
             .any(Pool::is_closed);
         let difference = match known {
             Some(known) => layout_difference(known, &pool).filter(|_| known.is_closed()),
@@ -118,7 +118,7 @@ impl RecoveryDiff<'_> {
                 .0
                 .insert(GATEWAY_UNKNOWN_ANNOTATION.to_owned(), "true".to_owned());
         }
-        let mut aliases = (self.inventory.pools.values()).flat_map(|known| &known.status.aliases);
+        let mut aliases = (self.inventory.pools().values()).flat_map(|known| &known.status.aliases);
         if pool.exclude.is_empty()
             && pool.dhcp_ranges.is_empty()
             && !pool.drain

@@ -273,7 +273,7 @@ impl<'a> RecoveryDiff<'a> {
     /// Whether a block lies in a DHCP range that its pool has after the recovery.
     pub(crate) fn is_in_dhcp_range(&self, pool: &str, block: Prefix) -> bool {
         let ranges = self.stated_ranges.get(pool).cloned().unwrap_or_else(|| {
-            let known = self.inventory.pools.get(pool).into_iter();
+            let known = self.inventory.pools().get(pool).into_iter();
             let texts = known.flat_map(|it| &it.dhcp_ranges);
             texts.filter_map(|it| address_range(it)).collect()
         });

@@ -33,7 +33,7 @@ impl RecoveryDiff<'_> {
             .resolve_alias(named, block)
             .unwrap_or_else(|| named.name.clone());
         let innermost_below = |is_top: &dyn Fn(&Pool) -> bool| {
-            let around = self.inventory.pools.iter().filter(|(name, pool)| {
+            let around = self.inventory.pools().iter().filter(|(name, pool)| {
                 let mut cidrs = pool.status.allocated_cidrs.iter();
                 cidrs.any(|it| it.0.contains(block))
                     && self.inventory.pool_and_ancestors(name).any(is_top)
@@ -140,7 +140,7 @@ impl RecoveryDiff<'_> {
         row: &PoolCreate,
     ) -> Option<String> {
         let created_at = location.origin.terraform.as_ref()?.created_at;
-        let Some(known) = self.inventory.pools.get(&row.name) else {
+        let Some(known) = self.inventory.pools().get(&row.name) else {
             let parent = shown(row.parent.as_ref());
             let blocks = row.resolved_cidrs.iter();
             let mut taken = blocks.flat_map(|it| self.allocations.overlapping(&parent, it.cidr.0));

@@ -118,7 +118,7 @@ impl<'a> RecoveryDiff<'a> {
             .map(|it| (it.pool.clone(), it.block.clone()))
             .collect();
         let mut reclaims = Vec::new();
-        for (name, pool) in &self.inventory.pools {
+        for (name, pool) in self.inventory.pools() {
             let is_exported = self.is_exported(name);
             for taken in current
                 .in_pool(name)
@@ -232,7 +232,7 @@ pub(crate) fn mentioned_claims<'a>(
     let mut names = BTreeSet::new();
     for one in evidence.iter().filter(|it| it.lists_claims) {
         let space = space_of_evidence(inventory, one);
-        let pools = inventory.pools.iter().filter(|(_, pool)| {
+        let pools = inventory.pools().iter().filter(|(_, pool)| {
             let mut cidrs = pool.status.allocated_cidrs.iter();
             cidrs.any(|it| one.addresses.overlaps(it.0.into())) && Some(&pool.status.space) == space
         });

@@ -25,7 +25,7 @@ impl RecoveryDiff<'_> {
     pub(super) fn compare_sheet_vlans(&mut self) {
         let inventory = self.inventory;
         for (row, vlan) in std::mem::take(&mut self.existing_networks) {
-            let (known, mut patch) = (inventory.pools.get(&row.name), Document::new());
+            let (known, mut patch) = (inventory.pools().get(&row.name), Document::new());
             if let Some(Pool { status, .. }) = known {
                 let id = vlan.id.filter(|it| status.vlan != Some(*it));
                 patch.extend(id.map(|it| (KEY.to_owned(), json!(VlanRequest::Shared(it)))));

@@ -13,6 +13,12 @@ use crate::text::words::{heading_has_any_word, is_same_heading};
 
 /// The maximum number of rows in a sheet. Longer lists need ipamd's own headings.
 const ROWS_MAX: usize = 1_000_000;
+/// The maximum number of cells in a workbook, including the empty cells that pad its rows.
+pub(crate) const CELLS_MAX: usize = 5_000_000;
+/// The maximum length of a cell. The longest cell that Excel allows has less than 96 KiB.
+const CELL_BYTES_MAX: usize = 128 << 10;
+/// The maximum length of all cells of a workbook together, and of all cells that a mapping's replacements lengthen.
+const TEXT_BYTES_MAX: usize = 64 << 20;
 /// Ends a cell in [`ImportTable::text`].
 const END_OF_CELL: char = '\0';
 
@@ -220,12 +226,58 @@ impl ImportTable {
     }
 }
 
+/// Counts cells and their text before they are stored, because a small file can repeat a cell any number of times.
+#[derive(Debug, Default)]
+pub(crate) struct CellBudget {
+    cells: usize,
+    bytes: usize,
+}
+
+impl CellBudget {
+    pub(crate) fn add_cells(&mut self, count: usize) -> io::Result<()> {
+        self.cells = self.cells.saturating_add(count);
+        (self.cells <= CELLS_MAX)
+            .then_some(())
+            .ok_or_else(too_many_cells_error)
+    }
+
+    /// Counts a text that `copies` cells have.
+    pub(crate) fn add_text(&mut self, bytes: usize, copies: usize) -> io::Result<()> {
+        self.bytes = self.bytes.saturating_add(bytes.saturating_mul(copies));
+        if bytes > CELL_BYTES_MAX {
+            Err(invalid_file_error("a cell exceeds the limit of 128 KiB"))
+        } else if self.bytes > TEXT_BYTES_MAX {
+            Err(invalid_file_error(
+                "the text of all cells exceeds the limit of 64 MiB",
+            ))
+        } else {
+            Ok(())
+        }
+    }
+}
+
+pub(crate) fn too_many_cells_error() -> io::Error {
+    invalid_file_error(
+        "the workbook exceeds the limit of 5,000,000 cells, which includes the empty cells before a sheet's last cell: split it, or delete stray cells far from its tables",
+    )
+}
+
 /// Refuses a file with too many rows to hold in memory.
 pub(crate) fn check_row_limit(rows: usize) -> io::Result<()> {
     if rows <= ROWS_MAX {
         return Ok(());
     }
-    let reason =
-        format!("it has more than {ROWS_MAX} rows: split it, or give it the headings of an export");
-    Err(io::Error::new(io::ErrorKind::InvalidData, reason))
+    Err(invalid_file_error(format!(
+        "it has more than {ROWS_MAX} rows: split it, or give it the headings of an export"
+    )))
+}
+
+/// The error for a file whose content cannot be imported.
+pub(crate) fn invalid_file_error(reason: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
+}
+
+/// The error for a line of such a file. `what` continues the sentence "line 3".
+pub(crate) fn invalid_line_error(line: u64, what: &str) -> io::Error {
+    invalid_file_error(format!("line {line} {what}"))
 }

@@ -62,12 +62,12 @@ impl ScannedAddresses {
         Self { file, found }
     }
 
-    pub(crate) fn scan_cells<'a>(
+    pub(crate) fn scan_cells(
         file: &Arc<str>,
-        cells: impl Iterator<Item = (u64, &'a String)>,
+        cells: impl Iterator<Item = (u64, impl AsRef<str>)>,
     ) -> Self {
         let found = cells.flat_map(|(line, cell)| {
-            scan_address_tokens(cell)
+            scan_address_tokens(cell.as_ref())
                 .into_iter()
                 .map(move |token| AddressOccurrence {
                     item: token.item,

@@ -192,7 +192,7 @@ async fn damaged_or_contradictory_files_stop_the_import_and_name_the_cell() {
             "formula-without-result.xlsx",
             "without results, as in D3, D4",
         ),
-        ("repeated-cells.ods", "more than 1 GiB of cells"),
+        ("repeated-cells.ods", "exceeds the limit of"),
     ] {
         let (outcome, requests) = dry_run_import_files(file, "").await;
         outcome.assert_stderr(message);

@@ -12,7 +12,7 @@ use super::sheet::Sheet;
 use super::{TableFormat, TableMapping};
 use crate::facts::findings::Findings;
 use crate::facts::origin::SourceLine;
-use crate::grid::{ImportTable, TableSource};
+use crate::grid::{CellBudget, ImportTable, TableSource};
 use crate::scanner::ScannedAddresses;
 use crate::text::address::{expand_octet_shorthand, scan_for_addresses};
 
@@ -46,6 +46,8 @@ pub(crate) struct MappedTables {
     pub(crate) notes: Vec<String>,
     /// The errors that wait until the mapping is written.
     pub(crate) stops: Vec<String>,
+    /// The cells that replacements have made longer.
+    lengthened: CellBudget,
 }
 
 impl MappedTables {
@@ -95,7 +97,7 @@ impl MappedTables {
             table.require_no_new_table(sheet, &own)?;
             skipped.extend(own.extract_if(.., |row| headings.as_ref() == Some(&rows.cells(*row))));
             known.extend(skipped.into_iter().chain(title).chain(place.heading));
-            self.copy_rows(rows, &own, headings.map(|it| it.len()), &mut table);
+            self.copy_rows(rows, &own, headings.map(|it| it.len()), &mut table)?;
             owners.extend(
                 own.into_iter()
                     .chain(place.heading.filter(|_| !table.mapping.is_skipped))
@@ -150,7 +152,7 @@ impl MappedTables {
                 (0..list.len()).collect(),
             );
             known.extend(table.remove_skipped_rows(&list, &mut own)?);
-            self.copy_rows(&list, &own, None, &mut table);
+            self.copy_rows(&list, &own, None, &mut table)?;
             owners.extend(own.into_iter().map(|row| (row, self.tables.len())));
             self.tables.push(table);
         }
@@ -165,10 +167,10 @@ impl MappedTables {
         own: &[usize],
         width: Option<usize>,
         table: &mut MappedTable,
-    ) {
+    ) -> Result<(), CliError> {
         let MappedTable { grid, mapping, .. } = table;
         if mapping.is_skipped {
-            return;
+            return Ok(());
         }
         let (range, mut replaced) = (mapping.column_range(), HashSet::new());
         for &row in own {
@@ -177,10 +179,20 @@ impl MappedTables {
                 let cell = &mut cells[column.index - range.start];
                 *cell = all.get(column.index).copied().unwrap_or_default().into();
                 for (old, new) in &column.replacements {
-                    if cell.contains(old) {
-                        *cell = cell.replace(old, new).into();
-                        replaced.insert((column.index, old));
+                    let count = cell.matches(old).count();
+                    if count == 0 {
+                        continue;
                     }
+                    if new.len() > old.len() {
+                        let bytes = cell.len() + count * (new.len() - old.len());
+                        self.lengthened.add_text(bytes, 1).map_err(|error| {
+                            let at = source.location(row).at();
+                            let reason = format!("after replacing {old:?} in {at}, {error}");
+                            mapping.error(&source.file, column.line, &reason)
+                        })?;
+                    }
+                    *cell = cell.replace(old, new).into();
+                    replaced.insert((column.index, old));
                 }
             }
             cells.truncate(all.len().saturating_sub(range.start));
@@ -194,10 +206,8 @@ impl MappedTables {
             }
         }
         if !replaced.is_empty() {
-            let rows: Vec<_> = (0..grid.len()).map(|row| grid.row(row)).collect();
-            let cells = rows
-                .iter()
-                .flat_map(|row| row.cells.iter().map(|it| (row.line, it)));
+            let cells = (0..grid.len())
+                .flat_map(|row| std::iter::repeat(grid.line(row)).zip(grid.cells(row)));
             self.rewritten
                 .push(ScannedAddresses::scan_cells(&grid.file, cells));
         }
@@ -210,6 +220,7 @@ impl MappedTables {
             self.notes
                 .extend(unused.map(|(old, _)| format!("{at}: no cell has {old:?} to replace")));
         }
+        Ok(())
     }
 
     /// `owners` has each row with its tables. The mapping has named the `known` rows.

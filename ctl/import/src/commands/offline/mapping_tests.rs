@@ -422,3 +422,25 @@ fn a_subnet_of_aws_is_recognized_in_upper_case() {
         "10.1.0.0/24, 10.1.0.1, 10.1.0.2/31"
     );
 }
+
+#[test]
+fn replacements_cannot_multiply_the_cells_without_limit() {
+    let (many, long) = ("b".repeat(1_000), "c".repeat(1_000));
+    let replace = format!("column.2.replace = {{ aa = '{many}', b = '{long}' }}");
+    let mapping = table(&replace, "cidr description");
+    let (reason, _) = import("10.0.0.1,aa\n", Some(&mapping));
+    assert!(
+        reason.starts_with(r#"mapping, line 4: after replacing "b" in "#),
+        "{reason}"
+    );
+    assert!(
+        reason.ends_with("line 1, a cell exceeds the limit of 128 KiB"),
+        "{reason}"
+    );
+    let sheet = format!("10.0.0.1,{}\n", &many[..100]).repeat(700);
+    let (reason, _) = import(&sheet, Some(&mapping));
+    assert!(
+        reason.ends_with("line 672, the text of all cells exceeds the limit of 64 MiB"),
+        "{reason}"
+    );
+}

@@ -9,7 +9,7 @@ pub(crate) mod objects;
 use std::io::{self, BufRead};
 use std::sync::Arc;
 
-use crate::grid::ImportTable;
+use crate::grid::{ImportTable, invalid_line_error};
 
 /// The headings of leases. `expire` is in seconds since 1970, and makes the table a log.
 const LEASE_HEADINGS: [&str; 5] = ["address", "hostname", "hwaddr", "state", "expire"];
@@ -50,8 +50,4 @@ fn non_comment_lines(head: &str) -> impl Iterator<Item = &str> {
     let lines = head.split(['\n', '\r']);
     let lines = lines.map(|line| line.split('#').next().unwrap_or_default().trim());
     lines.filter(|line| !line.is_empty()).take(20)
-}
-
-fn invalid_line_error(line: u64, what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("line {line} {what}"))
 }

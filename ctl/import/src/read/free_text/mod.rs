@@ -16,7 +16,7 @@ use facts::{HostFacts, Liveness, UniqueValue};
 use roles::{FreeTextAddress, FreeTextAddressCollector, KeywordRole};
 
 use crate::facts::skip_reason::SkipReason;
-use crate::grid::{ImportTable, TableSource, TextRow, check_row_limit};
+use crate::grid::{ImportTable, TableSource, TextRow, check_row_limit, invalid_file_error};
 use crate::scanner;
 use crate::text::address::AddressItem;
 
@@ -46,8 +46,7 @@ pub(crate) fn include_lines(text: &str) -> impl Iterator<Item = (u64, &str)> {
 }
 
 pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTable> {
-    let invalid = |reason| io::Error::new(io::ErrorKind::InvalidData, reason);
-    check_text_fully_readable(text).map_err(invalid)?;
+    check_text_fully_readable(text).map_err(invalid_file_error)?;
     // With `-Pn`, nmap reports every target as up. Its XML says so for each host.
     let is_scan_xml = text.contains("<nmaprun");
     let assumes_up = !is_scan_xml
@@ -83,7 +82,7 @@ pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTa
             elements[statement.element].merge(&facts);
         }
     });
-    let parents = parents.map_err(invalid)?;
+    let parents = parents.map_err(invalid_file_error)?;
     let found = addresses.finish();
     check_row_limit(found.len())?;
     elements.resize(parents.len(), HostFacts::default());

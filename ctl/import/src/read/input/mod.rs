@@ -6,3 +6,7 @@ pub(crate) mod markdown;
 mod ods_merges;
 pub(crate) mod table;
 pub(crate) mod workbook;
+mod xls_size;
+
+#[cfg(test)]
+mod workbook_tests;

@@ -2,115 +2,68 @@
 //! before `calamine` expands the repeated cells.
 
 use std::collections::HashMap;
-use std::io::{self, BufReader, Cursor, Read};
+use std::io::{self, BufReader, Read};
 
 use calamine::Dimensions;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::{Reader, XmlVersion};
-use zip::ZipArchive;
 
-/// The memory of a cell, without its text.
-const CELL_OVERHEAD_BYTES: u64 = 32;
+use crate::grid::CellBudget;
 
-/// The memory that the cells so far need.
-#[derive(Debug, Default)]
-struct CellMemoryBudget {
-    bytes: u64,
-    bytes_max: u64,
-    /// How often the current cell is repeated.
-    copies: u64,
-    /// The columns of the current sheet, up to the last with a value.
-    width: u64,
-}
-
-impl CellMemoryBudget {
-    fn charge_repeated_cell(&mut self, bytes: u64) -> io::Result<()> {
-        self.bytes = self.bytes.saturating_add(bytes.saturating_mul(self.copies));
-        self.check_within_limit(self.bytes)
-    }
-
-    fn check_within_limit(&self, bytes: u64) -> io::Result<()> {
-        if bytes > self.bytes_max {
-            return Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                TOO_LARGE_MESSAGE,
-            ));
-        }
-        Ok(())
-    }
-}
-
-pub(super) const TOO_LARGE_MESSAGE: &str = "it has more than 1 GiB of cells: split it";
-
-/// The cells that span several rows, by sheet name. Fails if the cells would need more than `bytes_max`.
+/// Reads `content.xml`, and returns the cells that span several rows, by sheet name.
 pub(super) fn read_merged_cells(
-    file: &[u8],
-    bytes_max: u64,
+    content: impl Read,
 ) -> io::Result<HashMap<String, Vec<Dimensions>>> {
-    let mut archive = ZipArchive::new(Cursor::new(file)).ok();
-    let Some(content) = archive
-        .as_mut()
-        .and_then(|archive| archive.by_name("content.xml").ok())
-    else {
-        return Ok(HashMap::new());
-    };
-    let mut size = CellMemoryBudget {
-        bytes_max,
-        ..CellMemoryBudget::default()
-    };
-    size.check_within_limit(content.size())?;
-    let mut xml = Reader::from_reader(BufReader::new(content.take(bytes_max)));
+    let mut xml = Reader::from_reader(BufReader::new(content));
     xml.config_mut().expand_empty_elements = true;
     let mut merges: HashMap<String, Vec<Dimensions>> = HashMap::new();
-    let (mut buffer, mut sheet) = (Vec::new(), String::new());
+    let (mut buffer, mut sheet, mut budget) = (Vec::new(), String::new(), CellBudget::default());
     let (mut row, mut next_row, mut column) = (0_u32, 0_u32, 0_u32);
+    // `calamine` stores the rectangle of a sheet up to its last value, and `copies` of the current cell.
+    let (mut width, mut area, mut copies) = (0, 0, 0);
     loop {
         buffer.clear();
         let element = match xml.read_event_into(&mut buffer).map_err(io::Error::other)? {
             Event::Start(element) => element,
-            Event::Text(text) => {
-                size.charge_repeated_cell(text.len() as u64)?;
-                continue;
-            }
-            Event::End(element) if element.name().0.ends_with("table-cell") => {
-                size.copies = 0;
-                continue;
-            }
             Event::Eof => return Ok(merges),
-            _ => continue,
+            Event::End(element) if element.name().0.ends_with("table-cell") => {
+                copies = 0;
+                continue;
+            }
+            Event::Text(text) if copies > 0 => {
+                budget.add_text(text.len(), copies)?;
+                continue;
+            }
+            // An entity stands for one character, and so does the end of a paragraph, tab or line break.
+            _ => {
+                budget.add_text(1, copies)?;
+                continue;
+            }
         };
+        let count = |name| xml_count_attribute(&element, name);
         match element.name().0 {
             "table:table" => {
-                (sheet, next_row, size.width) =
-                    (xml_attribute_value(&element, "table:name")?, 0, 0);
+                sheet = xml_attribute_value(&element, "table:name")?;
+                (next_row, width, area) = (0, 0, 0);
             }
-            "text:s" => {
-                size.charge_repeated_cell(xml_count_attribute(&element, "text:c")?.into())?;
-            }
+            "text:s" => budget.add_text(count("text:c")? as usize, copies)?,
             "table:table-row" => {
                 (row, column) = (next_row, 0);
-                next_row = row
-                    .saturating_add(xml_count_attribute(&element, "table:number-rows-repeated")?);
+                next_row = row.saturating_add(count("table:number-rows-repeated")?);
             }
             "table:table-cell" | "table:covered-table-cell" => {
-                let rows = xml_count_attribute(&element, "table:number-rows-spanned")?;
-                let after = column.saturating_add(xml_count_attribute(
-                    &element,
-                    "table:number-columns-repeated",
-                )?);
-                size.copies = u64::from(after - column) * u64::from(next_row - row);
-                let value = xml_attribute_value(&element, "office:string-value")?;
-                if !xml_attribute_value(&element, "office:value-type")?.is_empty() {
-                    size.width = size.width.max(after.into());
-                    size.charge_repeated_cell(CELL_OVERHEAD_BYTES + value.len() as u64)?;
-                    size.check_within_limit(
-                        (size.width * u64::from(next_row)).saturating_mul(CELL_OVERHEAD_BYTES),
-                    )?;
+                let columns = count("table:number-columns-repeated")?;
+                let after = column.saturating_add(columns);
+                if let Some(bytes) = value_bytes(&element) {
+                    width = width.max(after as usize);
+                    let grown = width.saturating_mul(next_row as usize);
+                    budget.add_cells(grown - area)?;
+                    (area, copies) = (grown, columns as usize * (next_row - row) as usize);
+                    budget.add_text(bytes, copies)?;
                 }
-                if rows > 1 {
-                    size.charge_repeated_cell(CELL_OVERHEAD_BYTES)?;
-                    // Repeated cells are equal, and a sheet has at most 16,384 columns.
-                    let cells = (column..after.min(1 << 14)).map(|column| Dimensions {
+                if let rows @ 2.. = count("table:number-rows-spanned")? {
+                    budget.add_cells(columns as usize)?;
+                    let cells = (column..after).map(|column| Dimensions {
                         start: (row, column),
                         end: (row.saturating_add(rows - 1), column),
                     });
@@ -123,6 +76,15 @@ pub(super) fn read_merged_cells(
     }
 }
 
+/// The length of the value and formula in a cell's attributes. `None` if the cell is empty.
+fn value_bytes(cell: &BytesStart<'_>) -> Option<usize> {
+    let lengths = cell.attributes().flatten().filter_map(|it| match it.key.0 {
+        "office:value-type" => Some(0),
+        name => (name.ends_with("value") || name == "table:formula").then_some(it.value.len()),
+    });
+    lengths.reduce(usize::saturating_add)
+}
+
 /// The value of an attribute; empty if it is absent.
 fn xml_attribute_value(element: &BytesStart<'_>, name: &str) -> io::Result<String> {
     let Some(found) = element.try_get_attribute(name).map_err(io::Error::other)? else {
@@ -132,10 +94,10 @@ fn xml_attribute_value(element: &BytesStart<'_>, name: &str) -> io::Result<Strin
     Ok(value.map_err(io::Error::other)?.into_owned())
 }
 
-/// A count of rows or columns, which defaults to 1.
+/// A count of rows or columns, which is at least 1.
 fn xml_count_attribute(element: &BytesStart<'_>, name: &str) -> io::Result<u32> {
     match xml_attribute_value(element, name)?.as_str() {
         "" => Ok(1),
-        number => number.parse().map_err(io::Error::other),
+        number => Ok(number.parse::<u32>().map_err(io::Error::other)?.max(1)),
     }
 }

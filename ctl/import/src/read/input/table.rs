@@ -5,7 +5,7 @@
 
 use std::io::{self, BufRead, BufReader, Chain, Cursor, Read};
 
-use crate::grid::{HEADING_SEARCH_ROWS, InputRow};
+use crate::grid::{HEADING_SEARCH_ROWS, InputRow, invalid_file_error, invalid_line_error};
 
 /// The supported delimiters.
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
@@ -120,17 +120,12 @@ impl<R: BufRead> CsvRowParser<R> {
 }
 
 fn cell_bytes_to_string(cell: Vec<u8>, was_quoted: bool) -> io::Result<String> {
-    let text = String::from_utf8(cell)
-        .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "it is not a text file"))?;
+    let text = String::from_utf8(cell).map_err(|_| invalid_file_error("it is not a text file"))?;
     Ok(if was_quoted {
         text
     } else {
         text.trim().to_owned()
     })
-}
-
-fn invalid_line_error(line: u64, what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("line {line} {what}"))
 }
 
 /// The rows of a text that are not blank.

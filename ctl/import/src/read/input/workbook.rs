@@ -4,21 +4,26 @@ use std::collections::HashMap;
 use std::io::{self, Cursor, Read};
 use std::sync::Arc;
 
-use calamine::{Data, DataRef, Dimensions, Reader, Sheets, open_workbook_auto_from_rs};
+use calamine::{
+    Data, DataRef, Dimensions, Reader, Sheets, Xls, XlsError, XlsOptions,
+    open_workbook_auto_from_rs,
+};
+use zip::ZipArchive;
 
-use super::ods_merges::{self, TOO_LARGE_MESSAGE};
-use crate::grid::InputRow;
+use super::ods_merges::read_merged_cells;
+use super::xls_size::check_xls_size;
+use crate::grid::{CELLS_MAX, CellBudget, InputRow, invalid_file_error, too_many_cells_error};
 
-/// The largest file: it is held in memory.
+/// The maximum size of a workbook, both as a file and unpacked.
 const WORKBOOK_BYTES_MAX: u64 = 256 << 20;
-/// The most text in a sheet, which may be compressed a thousand times.
-const SHEET_TEXT_BYTES_MAX: usize = 1 << 30;
+/// The first bytes of a compound file, which is the container of the `.xls` format.
+const COMPOUND_FILE_SIGNATURE: &[u8] = b"\xd0\xcf\x11\xe0";
 /// The width of a sheet in spreadsheet programs. Every column up to the last cell is classified.
 const COLUMNS_MAX: usize = 16_384;
 
 /// Whether these first bytes are those of a ZIP archive or a compound file, as in all workbooks.
 pub(crate) fn has_workbook_signature(head: &[u8]) -> bool {
-    head.starts_with(b"PK\x03\x04") || head.starts_with(b"\xd0\xcf\x11\xe0")
+    head.starts_with(b"PK\x03\x04") || head.starts_with(COMPOUND_FILE_SIGNATURE)
 }
 
 /// An open workbook.
@@ -26,40 +31,54 @@ pub(crate) struct Workbook {
     sheets: Sheets<Cursor<Arc<[u8]>>>,
     /// The merged cells of an OpenDocument file, by sheet name.
     ods_merges: HashMap<String, Vec<Dimensions>>,
-    /// It is an `.xlsx` or `.xlsb` file with cell notes, which are not read.
+    /// The cells of the sheets that were read so far.
+    budget: CellBudget,
+    /// Whether the file is an `.xlsx` or `.xlsb` file with cell notes, which are not read.
     pub(crate) has_notes: bool,
 }
 
 /// The rows of a sheet so far.
-#[derive(Debug, Default)]
-struct SheetRowsBuilder {
+#[derive(Debug)]
+struct SheetRowsBuilder<'a> {
     rows: Vec<InputRow>,
-    bytes: usize,
+    /// The number of cells in the longest row. All rows are padded to that width later.
+    width: usize,
+    budget: &'a mut CellBudget,
 }
 
 impl Workbook {
     pub(crate) fn open(source: impl Read) -> io::Result<Self> {
         let mut bytes = Vec::new();
-        if source
+        source
             .take(WORKBOOK_BYTES_MAX + 1)
-            .read_to_end(&mut bytes)? as u64
-            > WORKBOOK_BYTES_MAX
-        {
-            return Err(invalid_workbook_error(
-                "it is larger than 256 MiB: save its sheets as CSV",
-            ));
-        }
+            .read_to_end(&mut bytes)?;
+        check_workbook_size(bytes.len() as u64)?;
         let bytes: Arc<[u8]> = bytes.into();
-        let ods_merges = ods_merges::read_merged_cells(&bytes, SHEET_TEXT_BYTES_MAX as u64)?;
-        let sheets = open_workbook_auto_from_rs(Cursor::new(Arc::clone(&bytes))).map_err(|_| {
-            invalid_workbook_error("it is not a readable workbook: it is damaged, has a password, or is another kind of archive")
-        })?;
-
+        let (file, mut ods_merges) = (Cursor::new(Arc::clone(&bytes)), HashMap::new());
+        let sheets = if bytes.starts_with(COMPOUND_FILE_SIGNATURE) {
+            check_xls_size(&bytes)?;
+            let mut options = XlsOptions::default();
+            options.max_cells = CELLS_MAX;
+            match Xls::new_with_options(file, options) {
+                Err(XlsError::CellLimitExceeded { .. }) => return Err(too_many_cells_error()),
+                book => Sheets::Xls(book.map_err(unreadable_error)?),
+            }
+        } else {
+            let mut archive = ZipArchive::new(file.clone()).map_err(unreadable_error)?;
+            // `zip` fails to read a member beyond its declared size, so a wrong size does not get around the limit.
+            let members = (0..archive.len()).flat_map(|index| archive.by_index_data(index));
+            check_workbook_size(members.map(|it| it.size()).fold(0, u64::saturating_add))?;
+            if let Ok(content) = archive.by_name("content.xml") {
+                ods_merges = read_merged_cells(content)?;
+            }
+            open_workbook_auto_from_rs(file).map_err(unreadable_error)?
+        };
         // A ZIP archive has its file names uncompressed.
         let has_notes = memchr::memmem::find(&bytes, b"xl/comments").is_some();
         Ok(Self {
             sheets,
             ods_merges,
+            budget: CellBudget::default(),
             has_notes,
         })
     }
@@ -73,17 +92,18 @@ impl Workbook {
 
     /// The rows of a sheet that are not blank. A formula gives the result that was saved with it.
     pub(crate) fn read_sheet_rows(&mut self, name: &str) -> io::Result<Vec<InputRow>> {
-        let mut collected = SheetRowsBuilder::default();
+        let mut collected = SheetRowsBuilder {
+            rows: Vec::new(),
+            width: 0,
+            budget: &mut self.budget,
+        };
         // A `Range` allocates every cell up to the last one, which may be far from all others.
         if let Sheets::Xlsx(book) = &mut self.sheets {
             let mut cells = book
                 .worksheet_cells_reader(name)
-                .map_err(invalid_workbook_error)?;
+                .map_err(invalid_file_error)?;
             let (mut uncomputed, mut has_results) = (Vec::new(), false);
-            while let Some(cell) = cells
-                .next_cell_with_formula()
-                .map_err(invalid_workbook_error)?
-            {
+            while let Some(cell) = cells.next_cell_with_formula().map_err(invalid_file_error)? {
                 let (row, column) = cell.pos;
                 if let Some(formula) = &cell.formula {
                     // Libraries that cannot compute a formula save no result, or 0 even for text.
@@ -100,7 +120,7 @@ impl Workbook {
                 collected.add_cell(row.into(), column as usize, &cell.value.into())?;
             }
             if !uncomputed.is_empty() && !has_results {
-                return Err(invalid_workbook_error(format!(
+                return Err(invalid_file_error(format!(
                     "its formulas were saved without results, as in {}: open it in a spreadsheet program and save it",
                     uncomputed.join(", ")
                 )));
@@ -108,8 +128,8 @@ impl Workbook {
         } else if let Sheets::Xlsb(book) = &mut self.sheets {
             let mut cells = book
                 .worksheet_cells_reader(name)
-                .map_err(invalid_workbook_error)?;
-            while let Some(cell) = cells.next_cell().map_err(invalid_workbook_error)? {
+                .map_err(invalid_file_error)?;
+            while let Some(cell) = cells.next_cell().map_err(invalid_file_error)? {
                 let (row, column) = cell.get_position();
                 collected.add_cell(
                     row.into(),
@@ -121,7 +141,7 @@ impl Workbook {
             let range = self
                 .sheets
                 .worksheet_range(name)
-                .map_err(invalid_workbook_error)?;
+                .map_err(invalid_file_error)?;
             let (top, left) = range.start().unwrap_or_default();
             for (row, column, value) in range.used_cells() {
                 collected.add_cell(u64::from(top) + row as u64, left as usize + column, value)?;
@@ -130,33 +150,23 @@ impl Workbook {
         let merged = match &mut self.sheets {
             Sheets::Xlsx(book) => book
                 .merge_cells_by_sheet_name(name)
-                .map_err(invalid_workbook_error)?,
+                .map_err(invalid_file_error)?,
             Sheets::Xls(book) => book
                 .merge_cells_by_sheet_name(name)
-                .map_err(invalid_workbook_error)?,
+                .map_err(invalid_file_error)?,
             Sheets::Xlsb(book) => book
                 .merge_cells_by_sheet_name(name)
-                .map_err(invalid_workbook_error)?,
+                .map_err(invalid_file_error)?,
             Sheets::Ods(_) => self.ods_merges.remove(name).unwrap_or_default(),
         };
         for cells in merged {
             collected.fill_merged_cell_down(cells)?;
         }
-        // The rows are padded to the same width later.
-        let width = collected
-            .rows
-            .iter()
-            .map(|row| row.cells.len())
-            .max()
-            .unwrap_or(0);
-        if width * collected.rows.len() * size_of::<String>() > SHEET_TEXT_BYTES_MAX {
-            return Err(invalid_workbook_error(TOO_LARGE_MESSAGE));
-        }
         Ok(collected.rows)
     }
 }
 
-impl SheetRowsBuilder {
+impl SheetRowsBuilder<'_> {
     /// Rows and columns count from 0.
     fn add_cell(&mut self, row: u64, column: usize, value: &Data) -> io::Result<()> {
         let text = match value {
@@ -171,14 +181,18 @@ impl SheetRowsBuilder {
         }
         let line = row + 1;
         if column >= COLUMNS_MAX {
-            return Err(invalid_workbook_error(format!(
+            return Err(invalid_file_error(format!(
                 "it is damaged: row {line} has more than {COLUMNS_MAX} columns"
             )));
         }
+        let cells_before = self.rows.len() * self.width;
         if self.rows.last().is_none_or(|last| last.line != line) {
             let cells = Vec::new();
             self.rows.push(InputRow { line, cells });
         }
+        self.width = self.width.max(column + 1);
+        self.budget
+            .add_cells(self.rows.len() * self.width - cells_before)?;
         self.set_cell(self.rows.len() - 1, column, text)
     }
 
@@ -205,13 +219,10 @@ impl SheetRowsBuilder {
     }
 
     fn set_cell(&mut self, row: usize, column: usize, text: String) -> io::Result<()> {
+        // An empty text counts too, so that overlapping merged cells cannot take unlimited time.
+        self.budget.add_text(text.len().max(1), 1)?;
         let cells = &mut self.rows[row].cells;
-        let missing = (column + 1).saturating_sub(cells.len());
-        self.bytes += text.len() + missing * size_of::<String>();
-        if self.bytes > SHEET_TEXT_BYTES_MAX {
-            return Err(invalid_workbook_error(TOO_LARGE_MESSAGE));
-        }
-        cells.resize(cells.len() + missing, String::new());
+        cells.resize(cells.len().max(column + 1), String::new());
         cells[column] = text;
         Ok(())
     }
@@ -226,18 +237,16 @@ fn a1_cell_reference(row: u32, column: u32) -> String {
     format!("{}{}", letters.iter().rev().collect::<String>(), row + 1)
 }
 
-fn invalid_workbook_error(reason: impl std::fmt::Display) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
+fn check_workbook_size(bytes: u64) -> io::Result<()> {
+    let reason = "unpacked, the workbook exceeds the limit of 256 MiB: save its sheets as CSV";
+    (bytes <= WORKBOOK_BYTES_MAX)
+        .then_some(())
+        .ok_or_else(|| invalid_file_error(reason))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn cell_past_the_last_column_is_refused() {
-        let mut rows = SheetRowsBuilder::default();
-        assert!(rows.add_cell(0, 16_383, &Data::Int(1)).is_ok());
-        assert!(rows.add_cell(0, 16_384, &Data::Int(1)).is_err());
-    }
+/// Replaces a library's error, which describes only the last format that the library tried.
+fn unreadable_error<E>(_: E) -> io::Error {
+    invalid_file_error(
+        "it is not a readable workbook: it is damaged, has a password, or is another kind of archive",
+    )
 }

@@ -1,11 +1,15 @@
-//! Shows a progress bar on stderr, if stderr is a terminal.
+//! Shows a progress bar on stderr, if stderr is a terminal. Otherwise a command can log its progress as lines.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::output;
+
+/// The time between two lines of progress without a terminal. A shorter command prints none.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A progress bar, which may be hidden.
 #[derive(Debug)]
@@ -56,6 +60,28 @@ impl Progress {
         }
     }
 
+    /// If the bar is hidden, prints the status every ten seconds until the bar ends, so that a log shows that the command works.
+    pub fn log_without_terminal(&self) {
+        if self.bar.is_hidden() {
+            self.log_status(LOG_INTERVAL, output::note);
+        }
+    }
+
+    /// Uses a thread, because the command may compute for a long time without setting a status.
+    fn log_status(&self, interval: Duration, print: impl Fn(&str) + Send + 'static) {
+        let bar = self.bar.downgrade();
+        std::thread::spawn(move || {
+            loop {
+                std::thread::sleep(interval);
+                let Some(bar) = bar.upgrade().filter(|it| !it.is_finished()) else {
+                    return;
+                };
+                let (seconds, status) = (bar.elapsed().as_secs(), bar.message());
+                print(&format!("progress after {seconds} s: {status}"));
+            }
+        });
+    }
+
     /// Counts the bytes read, from any thread.
     pub fn counter(&self) -> Arc<AtomicU64> {
         self.read.clone()
@@ -86,4 +112,25 @@ impl Progress {
 
 fn style_from_template(template: &str) -> ProgressStyle {
     ProgressStyle::with_template(template).expect("the template is valid")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::channel;
+
+    use super::*;
+
+    #[test]
+    fn a_hidden_bar_logs_its_latest_status_until_it_ends() {
+        let (progress, (to, lines)) = (Progress::none(), channel());
+        let print = move |line: &str| to.send(line.to_owned()).unwrap();
+        progress.log_status(Duration::from_millis(1), print);
+        for status in ["reading the files", "501 rows"] {
+            progress.set_status(status.to_owned());
+            let line = lines.iter().take(5_000).find(|it| it.ends_with(status));
+            assert!(line.unwrap().starts_with("progress after "));
+        }
+        progress.end();
+        assert!(lines.iter().take(5_000).count() < 5_000, "the thread ends");
+    }
 }

@@ -50,7 +50,10 @@ impl ImportRun<'_> {
                 self.progress.note(&warning);
             }
         }
-        for step in steps {
+        let count = steps.len();
+        for (step, number) in steps.into_iter().zip(1..) {
+            self.progress
+                .set_status(format!("network {number} of {count}"));
             self.apply_step(step).await?;
         }
         Ok(())

@@ -166,3 +166,19 @@ async fn update_names_a_claim_that_had_no_name_or_says_why_not() {
         );
     }
 }
+
+#[tokio::test]
+async fn each_invalid_vlan_id_gets_one_warning() {
+    let rows: Vec<_> = (0..12)
+        .map(|it| format!("10.90.{it}.0/24,net{it},{}\n", [5000, 0][it % 2]))
+        .collect();
+    let sheet = format!("Subnet,Name,VLAN\n{}", rows.concat());
+    let (outcome, _) = super::import_cases::dry_run_import_text(&sheet, "").await;
+    let warnings: Vec<_> = outcome
+        .stderr
+        .lines()
+        .filter(|it| it.contains("is not an ID"))
+        .collect();
+    assert_eq!(warnings.len(), 2, "{}", outcome.stderr);
+    assert!(warnings[0].ends_with(r#"line 2: vlan "5000" is not an ID from 1 to 4094, so it is only a label (5 more rows like it: line 4, line 6, line 8, ...)"#), "{warnings:?}");
+}

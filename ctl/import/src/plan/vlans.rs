@@ -16,6 +16,7 @@ use ctl_core::vlans::vlan_source;
 use ipam_types::name::Name;
 
 use super::step::{ImportStep, RowRef};
+use crate::facts::findings::Findings;
 
 /// The annotation with a VLAN that its pool did not get.
 const WRITTEN_VLAN_ANNOTATION: &str = "writtenVlan";
@@ -75,7 +76,7 @@ impl VlanPlan {
         }
     }
 
-    /// Corrects the requests of the pools, of which parents come first. Returns warnings.
+    /// Corrects the requests of the pools, of which parents come first. Returns warnings, each once for all rows that it concerns.
     pub(crate) fn settle(&mut self, steps: &mut [ImportStep]) -> Vec<String> {
         for step in steps.iter() {
             let (name, id) = match step {
@@ -85,15 +86,19 @@ impl VlanPlan {
             };
             self.stated.entry(name.clone()).or_default().extend(id);
         }
-        let mut warnings = Vec::new();
+        let (mut warnings, mut numbers) = (Findings::new(), BTreeMap::new());
         for step in steps {
             if let ImportStep::Pool { location, pool } = step {
-                for warning in self.settle_pool(location, pool) {
-                    warnings.push(format!("warning: {}: {warning}", location.at()));
+                for text in self.settle_pool(location, pool) {
+                    // Numbering the texts keeps the warnings in the order of their first rows.
+                    let next = numbers.len();
+                    let number = *numbers.entry(text.clone()).or_insert(next);
+                    warnings.add(number, location.origin.source.clone(), || text);
                 }
             }
         }
-        warnings
+        let messages = warnings.into_messages().into_iter();
+        messages.map(|it| format!("warning: {it}")).collect()
     }
 
     fn settle_pool(&mut self, row: &RowRef, pool: &mut PoolCreate) -> Vec<String> {

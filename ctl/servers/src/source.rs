@@ -80,7 +80,10 @@ impl Includes {
             ));
         }
         let path = self.directory.join(readable(name));
-        let (start, text) = (Location::start_of(&path), read_file(&path)?);
+        let (start, text) = (
+            Location::start_of(&path),
+            read_file(&path).map_err(with_include_remedy)?,
+        );
         self.bytes += text.len();
         self.paths.push(path);
         if self.bytes > BYTES_MAX || self.paths.len() > INCLUDED_FILES_MAX {
@@ -90,6 +93,11 @@ impl Includes {
         }
         Ok((start, text))
     }
+}
+
+/// Adds the remedy to the reason why an included file cannot be read.
+pub fn with_include_remedy(reason: impl fmt::Display) -> String {
+    format!("{reason}; correct that line, or comment it out")
 }
 
 /// The byte text of a file.

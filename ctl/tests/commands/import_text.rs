@@ -227,3 +227,15 @@ async fn column_without_a_heading_is_reported_as_ignored() {
     let (outcome, _) = dry_run_import_text(text, "").await;
     outcome.assert_stderr("ignored columns: column 2, column 3");
 }
+
+#[tokio::test]
+async fn text_import_warns_of_a_range_that_start_and_limit_state() {
+    for text in [
+        "config dhcp 'lan'\n\toption start '2'\n\toption limit '100'\nconfig host\n\toption ip '10.82.0.200'",
+        "dhcp.@host[0].ip='10.82.0.200'\r\ndhcp.lan.start='2'\r\ndhcp.lan.limit=100 # all\r\nrate-limit 5\r\n",
+    ] {
+        let (outcome, _) = dry_run_import_text(text, "--from text").await;
+        assert_eq!(outcome.code, 0, "{}", outcome.stderr);
+        outcome.assert_stderr(", lines 2, 3: not carried over: start and limit");
+    }
+}

@@ -34,6 +34,81 @@ async fn dnsmasq_gives_a_pool_its_range_host_router_and_name_server() -> Result<
     Ok(())
 }
 
+const DNSMASQ_RANGE: &str = "dhcp-range=10.69.0.100,10.69.0.150,255.255.255.0,12h
+dhcp-option=option:router,10.69.0.1
+domain=home.example
+";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_files_of_one_dnsmasq_are_read_as_one_configuration() -> Result<()> {
+    let node = ImportTestNode::start().await?;
+    let fixture = node.new_fixture()?;
+    fixture.write(
+        "settings.conf",
+        "localise-queries\nno-resolv\ncache-size=5000\nserver=192.0.2.53\ninterface=eth0\n",
+    )?;
+    fixture.write(
+        "hosts.conf",
+        "dhcp-host=02:00:00:00:69:01,10.69.0.9,10.69.0.10,attic\n",
+    )?;
+    fixture.write("range.conf", DNSMASQ_RANGE)?;
+    let files = "settings.conf hosts.conf range.conf";
+    let output = fixture.import_and_check_idempotent(files)?;
+    output.expect_stderr("settings.conf, line 3: not carried over: cache-size");
+    output.expect_stderr("stay free; claim those that are in use: 10.69.0.9 (hosts.conf, line 1)");
+    assert_eq!(
+        fixture.single_address_claims()?,
+        ["attic.home.example 10.69.0.10/24"]
+    );
+    assert_eq!(
+        fixture.export("claims")?[0]["labels"],
+        json!({ "dns-name": "attic.home.example", "mac": "02:00:00:00:69:01" })
+    );
+    let compared = fixture.run(&format!("compare {files}"))?;
+    assert!(compared.stdout.contains("10.69.0.9"), "{compared:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fixed_host_keeps_its_mac_address_if_a_hosts_file_gives_it_another_domain() -> Result<()>
+{
+    let node = ImportTestNode::start().await?;
+    let fixture = node.new_fixture()?;
+    let hosts = "dhcp-host=02:00:00:00:69:11,10.69.0.11,beamer\ndhcp-host=02:00:00:00:69:12,10.69.0.12,tv\n";
+    fixture.write("lan.conf", &format!("{DNSMASQ_RANGE}{hosts}"))?;
+    fixture.write(
+        "names",
+        "10.69.0.11 beamer.room4 beamer\n10.69.0.12 screen.room4 display tv\n",
+    )?;
+    fixture
+        .import_and_check_idempotent("lan.conf names")?
+        .expect_stderr(
+            "has the name beamer.home.example, but beamer.room4 in its row, which counts",
+        );
+    let claims = fixture.export("claims")?;
+    let labels = claims
+        .iter()
+        .map(|it| json!([it["labels"]["dns-name"], it["labels"]["mac"]]));
+    assert_eq!(
+        labels.collect::<Value>(),
+        json!([
+            ["beamer.room4", "02:00:00:00:69:11"],
+            ["screen.room4", "02:00:00:00:69:12"]
+        ])
+    );
+
+    // Under an unrelated name, the MAC address may be another host's.
+    fixture.write(
+        "lan.conf",
+        "dhcp-host=02:00:00:00:69:13,10.69.0.13,nas.home.example\n",
+    )?;
+    fixture.write("names", "10.69.0.13 printer.room4\n")?;
+    fixture
+        .run_ok("import lan.conf names")?
+        .expect_stderr("and mac (none, not 02:00:00:00:69:13); --update changes it");
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compare_and_text_imports_find_the_addresses_that_dnsmasq_only_mentions() -> Result<()> {
     let node = ImportTestNode::start().await?;

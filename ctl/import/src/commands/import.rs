@@ -105,7 +105,8 @@ async fn apply_all(
         }
     }
     run.finish_batches().await?;
-    run.apply_host_facts(servers, rows.count).await?;
+    let has_row = |block| rows.tables.assignment().has_row_for(space, block);
+    run.apply_host_facts(servers, rows.count, has_row).await?;
     for fact in reservations {
         run.apply_item(Item::Fact(fact)).await?;
     }

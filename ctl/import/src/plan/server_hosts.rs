@@ -24,7 +24,9 @@ use crate::inventory::claims::labelled_dns_name;
 use crate::inventory::dhcp_ranges::supports_ranges_and_routers;
 use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks, routers_of};
 use crate::text::address::AddressSpan;
-use crate::text::sanitize_names::{REFUSED_ROW_LABEL, default_claim_name, sanitize_name};
+use crate::text::sanitize_names::{
+    REFUSED_ROW_LABEL, default_claim_name, is_same_host, sanitize_name,
+};
 
 const EXAMPLES_MAX: usize = 10;
 
@@ -51,6 +53,8 @@ pub(crate) struct SpaceContent {
     routers: BTreeSet<Address>,
     /// The gateways of the files, in a dry run.
     pub(crate) planned_gateways: BTreeSet<Address>,
+    /// The addresses of the servers' hosts that a table or hosts file of the same import lists too.
+    pub(crate) listed_hosts: BTreeSet<Address>,
     dhcp_ranges: Vec<Range>,
     /// The ranges of the files. In a dry run, the pools lack them.
     stated_ranges: Vec<Range>,
@@ -131,9 +135,19 @@ impl SpaceContent {
             ..
         } = host;
         let holder = |name: &String| self.dns_names.get(&(name.clone(), Family::of(*address)));
-        let kept = existing
-            .and_then(|it| labelled_dns_name(&it.labels))
-            .filter(|it| dns_names.contains(it));
+        let own = existing.and_then(|it| labelled_dns_name(&it.labels));
+        // A DHCP server appends its domain to a short name, whereas a row states the full name.
+        if let (Some(claim), Some(own), [name]) = (existing, &own, &dns_names[..])
+            && own != name
+            && self.listed_hosts.contains(address)
+            && !host.sources.contains(&HostSource::AddressRecord)
+            && has_short_name_of(claim, own, name)
+        {
+            return Err(format!(
+                "{at}: {address} has the name {name}, but {own} in its row, which counts"
+            ));
+        }
+        let kept = own.filter(|it| dns_names.contains(it));
         let chosen = kept.or_else(|| dns_names.iter().find(|it| holder(it).is_none()).cloned());
         match dns_names
             .first()
@@ -381,6 +395,14 @@ impl<'a> HostPlanner<'a> {
                 .then_some("it lies in a larger claim"),
         }
     }
+}
+
+/// Whether the first label of `name` is also that of the claim's `dns_name`, or of an alias from its line in a hosts file.
+fn has_short_name_of(claim: &Claim, dns_name: &str, name: &str) -> bool {
+    let short = name.split('.').next().unwrap_or(name);
+    let aliases = claim.labels.0.get("aliases").map_or("", String::as_str);
+    let mut names = aliases.split_whitespace().chain([dns_name]);
+    names.any(|it| is_same_host(short, it))
 }
 
 fn list_examples(heading: &str, mut items: impl Iterator<Item = String>) -> Option<String> {

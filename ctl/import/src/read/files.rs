@@ -84,7 +84,7 @@ impl ImportInputs {
             files.sort();
             files.dedup();
         }
-        let (files, mut notes) = with_sibling_lease_files(&files);
+        let (mut files, mut notes) = with_sibling_lease_files(&files);
         let mapping = import
             .mapping
             .as_ref()
@@ -93,6 +93,8 @@ impl ImportInputs {
             (Some(SourceSystem::HostLocal { .. }), _) | (_, None) => Progress::spinner(),
             (_, Some(bytes)) => Progress::for_bytes(bytes),
         };
+        progress.set_status("reading the files".to_owned());
+        progress.log_without_terminal();
         let options = Arc::new(ReadOptions {
             from,
             text: match import.from {
@@ -111,7 +113,8 @@ impl ImportInputs {
             ..ReadOptions::new(tenant.clone())
         });
         let (mut cells, mut leading_rows, mut streams) = (Vec::new(), Vec::new(), VecDeque::new());
-        let (mut scanned, mut servers) = (Vec::new(), ServerFacts::default());
+        let (mut scanned, mut servers) =
+            (Vec::new(), open::take_dnsmasq_files(&mut files, &options)?);
         for path in files {
             let mut receiver = spawn_file_reader(path.clone(), Arc::clone(&options));
             loop {
@@ -138,6 +141,7 @@ impl ImportInputs {
             }
         }
         let streams = StreamedFileQueue(streams);
+        progress.set_status("checking the rows".to_owned());
         let mut tables = map_tables(cells, &options).inspect_err(|_| progress.end())?;
         scanned.append(&mut tables.rewritten);
         Ok(Self {

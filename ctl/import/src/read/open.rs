@@ -1,20 +1,23 @@
 //! The first stage of an import: opens a file, passes it to the reader of its kind, and scans its raw content.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
+use std::fs::File;
 use std::io::{self, Cursor, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use ctl_core::failure::CliError;
 use ctl_core::input::text::{self, DecodingReader, ENCODING_GUESSED, unreadable};
-use ctl_servers::source::{from_bytes, read_all, readable, to_bytes};
+use ctl_servers::source::{from_bytes, read_all, read_file, readable, to_bytes};
+use encoding_rs::Encoding;
 
 use super::free_text;
 use super::input::workbook::{self, Workbook};
 use super::options::{FreeTextMode, ReadOptions, RowSink};
 use super::parsed_row::ParsedRow;
-use super::servers::ServerFileKind;
+use super::servers::{self, ServerFileKind};
 use super::systems::{self, SourceSystem};
 use super::tables::{FileCells, ReadSheet, is_same_sheet};
 use super::text_file::{BUFFER_BYTES, peek_first_bytes, read_text_file};
@@ -75,37 +78,17 @@ pub(crate) fn read_import_file(
     {
         consumed = read_all(&mut source).map_err(wrong)?;
         let mut grids = Vec::new();
-        let decoded = options
-            .encoding
-            .map(|it| from_bytes(it.decode(&to_bytes(&consumed)).0.as_bytes()));
+        let text = in_stated_encoding(&consumed, options);
         match (
-            kind.read(
-                path,
-                decoded.as_ref().unwrap_or(&consumed),
-                &options.origins,
-                &mut grids,
-            ),
+            kind.read(path, &text, &options.origins, &mut grids),
             options.text,
         ) {
             // `--from text` creates no pools.
             (Ok(facts), FreeTextMode::Always) if !facts.subnets.is_empty() => {}
-            (Ok(mut servers), mode) => {
-                if mode == FreeTextMode::Fallback && kind.counts_every_address() {
-                    servers.count_mentions_as_sightings();
-                }
-                if servers.is_empty() {
-                    servers
-                        .remarks
-                        .push(format!("{name}: it has no subnets or hosts"));
-                }
-                if !options.columns.is_empty() || !options.sheets.is_empty() {
-                    servers.remarks.push(format!(
-                        "{name}: it is not a table, so --column and --sheet do not apply to it"
-                    ));
-                }
+            (Ok(facts), _) => {
                 return Ok(ScannedTables {
                     cells: grids.into(),
-                    servers,
+                    servers: complete_server_facts(facts, kind, &name, options),
                     ..ScannedTables::default()
                 });
             }
@@ -135,6 +118,86 @@ pub(crate) fn read_import_file(
         each(0, ParsedRow::Remark(remark.to_owned()));
     }
     Ok(tables)
+}
+
+/// If several of the `files` configure dnsmasq, removes those files, and reads them together. One file may have the domain or the
+/// options for the hosts and ranges of another.
+pub(crate) fn take_dnsmasq_files(
+    files: &mut Vec<PathBuf>,
+    options: &ReadOptions,
+) -> Result<ServerFacts, CliError> {
+    let (mut paths, mut has_typical_file) = (Vec::new(), false);
+    // A pipe can be read only once. The reader of a file that cannot be opened reports that later.
+    for path in files
+        .iter()
+        .filter(|it| it.is_file() && !options.maps_rows_of(it))
+    {
+        let head = File::open(path).and_then(|it| read_all(it.take(BUFFER_BYTES as u64)));
+        let head = head.unwrap_or_default();
+        match ServerFileKind::detect(&head) {
+            Some(ServerFileKind::Dnsmasq) => has_typical_file = true,
+            None if servers::has_only_directives(&head) => {}
+            _ => continue,
+        }
+        paths.push(path.clone());
+    }
+    let is_detected = options.from.is_none() && options.text != FreeTextMode::Always;
+    if !is_detected || !has_typical_file || paths.len() < 2 {
+        return Ok(ServerFacts::default());
+    }
+    let mut texts = Vec::new();
+    for path in &paths {
+        let text = read_file(path).map_err(CliError::File)?;
+        texts.push(in_stated_encoding(&text, options).into_owned());
+    }
+    let contents = paths
+        .iter()
+        .zip(&texts)
+        .map(|(path, text)| (path.as_path(), text.as_str()));
+    match servers::read_dnsmasq_files(&contents.collect::<Vec<_>>()) {
+        Ok(facts) => {
+            files.retain(|it| !paths.contains(it));
+            let name = text::named(&paths[0]);
+            Ok(complete_server_facts(
+                facts,
+                ServerFileKind::Dnsmasq,
+                &name,
+                options,
+            ))
+        }
+        // Each file is then read by itself, and the faulty one as any text.
+        Err(_) if options.text == FreeTextMode::Fallback => Ok(ServerFacts::default()),
+        Err(reason) => Err(CliError::File(readable(&reason))),
+    }
+}
+
+/// Converts the byte text of a server's file from the encoding that `--encoding` names to UTF-8.
+fn in_stated_encoding<'a>(text: &'a str, options: &ReadOptions) -> Cow<'a, str> {
+    let decode = |it: &'static Encoding| from_bytes(it.decode(&to_bytes(text)).0.as_bytes()).into();
+    options.encoding.map_or(text.into(), decode)
+}
+
+/// Adds the sightings that `compare` needs, and the remarks about the file `name` as a whole.
+fn complete_server_facts(
+    mut facts: ServerFacts,
+    kind: ServerFileKind,
+    name: &str,
+    options: &ReadOptions,
+) -> ServerFacts {
+    if options.text == FreeTextMode::Fallback && kind.counts_every_address() {
+        facts.count_mentions_as_sightings();
+    }
+    if facts.is_empty() {
+        facts
+            .remarks
+            .push(format!("{name}: it has no subnets or hosts"));
+    }
+    if !options.columns.is_empty() || !options.sheets.is_empty() {
+        facts.remarks.push(format!(
+            "{name}: it is not a table, so --column and --sheet do not apply to it"
+        ));
+    }
+    facts
 }
 
 /// Reads a text, and scans it unless its rows are streamed.
@@ -208,7 +271,7 @@ fn read_free_text(
     Ok(ScannedTables {
         cells: vec![grid].into(),
         scanned: vec![ScannedAddresses::scan_text(&name, &text)],
-        ..ScannedTables::default()
+        servers: servers::unread_relative_ranges(Path::new(&*name), &text),
     })
 }
 

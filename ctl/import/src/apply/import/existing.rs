@@ -137,7 +137,7 @@ impl ImportRun<'_> {
             name: existing.name.to_string(),
             ..location.clone()
         };
-        let mut contradicted = Vec::new();
+        let (mut contradicted, mut lacking) = (Vec::new(), Vec::new());
         if patch.contains_key("description") && !existing.description.is_empty() {
             contradicted.push("description".to_owned());
         }
@@ -147,7 +147,8 @@ impl ImportRun<'_> {
                 Some(own) if key == MAC_LABEL && macs_in_label(own) == macs_in_label(value) => {
                     continue;
                 }
-                own => contradicted.extend(own.map(|own| format!("{key} ({own}, not {value})"))),
+                Some(own) => contradicted.push(format!("{key} ({own}, not {value})")),
+                None => lacking.push(format!("{key} (none, not {value})")),
             }
             patch.entry("labels").or_insert(Value::Null)[key] = value.as_str().into();
         }
@@ -157,7 +158,7 @@ impl ImportRun<'_> {
         } else if contradicted.is_empty() || self.import.update {
             self.edit_claim(location, existing, &patch).await
         } else {
-            self.record_different(location, &contradicted.join(" and "))
+            self.record_different(location, &[contradicted, lacking].concat().join(" and "))
         }
     }
 

@@ -2,6 +2,7 @@
 
 use ctl_core::failure::CliError;
 use ipam_types::command::Placement;
+use ipam_types::prefix::Prefix;
 use serde_json::Map;
 
 use super::run::ImportRun;
@@ -12,11 +13,12 @@ use crate::plan::server_hosts::{HostPlanner, HostStep, SpaceContent};
 use crate::plan::step::{ImportStep, RowRef};
 
 impl ImportRun<'_> {
-    /// Runs after all other rows, of which there were `row_count`.
+    /// Runs after all other rows, of which there were `row_count`. `has_row` tells whether one of those rows has an address.
     pub(crate) async fn apply_host_facts(
         &mut self,
         mut facts: ServerFacts,
         row_count: usize,
+        has_row: impl Fn(Prefix) -> bool,
     ) -> Result<(), CliError> {
         if facts.is_empty() {
             return Ok(());
@@ -33,6 +35,10 @@ impl ImportRun<'_> {
                 .planned_gateways
                 .extend(facts.subnets.iter().filter_map(SubnetFact::gateway));
         }
+        let addresses = facts.hosts.iter().map(|(address, _)| *address);
+        content.listed_hosts = addresses
+            .filter(|it| has_row(Prefix::single(*it)))
+            .collect();
         facts.resolve_names(content.addresses_by_name());
         let mut rows = row_count..;
         for ((name, fact), row) in facts.unresolved.iter().zip(&mut rows) {

@@ -15,6 +15,8 @@ use ctl_servers::kea::looks_like_kea;
 use ctl_servers::source::{GENERATED_MARKER, Location};
 use ctl_servers::zone::looks_like_zone;
 
+pub(super) use self::dnsmasq_conf::{has_only_directives, read_dnsmasq_files};
+pub(super) use self::omissions::unread_relative_ranges;
 use crate::args::ZoneOrigin;
 use crate::facts::servers::ServerFacts;
 use crate::grid::ImportTable;
@@ -66,7 +68,7 @@ impl ServerFileKind {
         let mut facts = match self {
             Self::Zone => zone::read_zone(path, text, origins)?,
             Self::PublishedDnsmasq => dnsmasq::read_dnsmasq_hosts(path, text)?,
-            Self::Dnsmasq => dnsmasq_conf::read_dnsmasq_conf(path, text)?,
+            Self::Dnsmasq => dnsmasq_conf::read_dnsmasq_conf(&[(path, text)])?,
             Self::Windows => windows::read_windows_export(path, text)?,
             Self::Kea => kea::read_kea(path, text, grids)?,
             Self::Dhcpd => dhcpd::read_dhcpd_conf(path, text)?,

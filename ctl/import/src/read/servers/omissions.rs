@@ -3,12 +3,14 @@
 //! An entry names a kind of statement and its lines. It never quotes a value, which may be a secret.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 
 use ctl_servers::dhcp_option::{OptionCode, OptionValue};
 use ctl_servers::source::Location;
 
 use crate::facts::servers::{ServerFacts, SubnetFact};
+use crate::scanner::numbered_lines;
 
 /// How `ipamctl publish` names a host, whatever the former server did.
 pub(super) const HOST_NAME_RULE: &str = "a host gets its claim's DNS name, if that has one";
@@ -77,6 +79,29 @@ impl Omissions {
         let key = (severity, Arc::clone(&at.file), subject.to_owned());
         self.0.entry(key).or_default().insert(at.line);
     }
+}
+
+/// Warns of the lines of any text that end in `start` or `limit` and a number. OpenWrt states a DHCP range in that way, as an
+/// offset in an interface's network and a count.
+pub(crate) fn unread_relative_ranges(path: &Path, text: &str) -> ServerFacts {
+    let (mut omissions, mut facts) = (Omissions::default(), ServerFacts::default());
+    let start = Location::start_of(path);
+    for (line, text) in numbered_lines(text) {
+        let statement = text.split('#').next().unwrap_or_default();
+        let words = statement.rsplit(|it: char| !it.is_alphanumeric() && !"-_".contains(it));
+        let mut words = words.filter(|it| !it.is_empty());
+        if words.next().is_some_and(|it| it.parse::<u32>().is_ok())
+            && matches!(words.next(), Some("start" | "limit"))
+        {
+            let at = Location {
+                line,
+                ..start.clone()
+            };
+            omissions.add_unknown_addresses(&at, "start and limit, which may be a DHCP range (set it with 'ipamctl pool edit --dhcp-range')");
+        }
+    }
+    omissions.report(&mut facts);
+    facts
 }
 
 fn list_lines(lines: &BTreeSet<u64>) -> String {

@@ -3,10 +3,13 @@
 use std::fs;
 use std::path::Path;
 
+use ctl_servers::dhcp_option::OptionCode;
 use ctl_servers::source::from_bytes;
 use expect_test::{Expect, expect};
+use ipam_types::prefix::Address;
 
-use super::{ServerFacts, ServerFileKind};
+use super::{ServerFacts, ServerFileKind, read_dnsmasq_files};
+use crate::facts::servers::SubnetFact;
 
 const WINDOWS_EXPORT: &str = include_str!("windows/sample.xml");
 
@@ -230,6 +233,68 @@ fn dnsmasq_includes_each_selected_file_once() {
     assert_eq!(facts.subnets[0].gateway(), Some([10, 0, 0, 1].into()));
     let (_, host) = facts.hosts.iter().find(|it| it.1.name == "nas").unwrap();
     assert!(host.at.to_string().ends_with("hosts, line 2"));
+}
+
+#[test]
+fn dnsmasq_gives_a_host_only_its_last_ipv4_address() {
+    check(
+        "dhcp-host=02:00:00:00:00:06,10.0.0.5,[fd00::5],10.0.0.6,[fd00::6]",
+        &expect![[r"
+            Reservation fd00::5  02:00:00:00:00:06
+            Reservation 10.0.0.6  02:00:00:00:00:06
+            Reservation fd00::6  02:00:00:00:00:06
+            f, line 1: an unused IPv4 address before the last one of dhcp-host"]],
+    );
+}
+
+#[test]
+fn files_of_dnsmasq_share_their_options_unless_those_contradict_each_other() {
+    let first =
+        "dhcp-range=set:lan,10.0.0.20,10.0.0.50\ndhcp-option=tag:lan,3,10.0.0.1\ndomain=a.example";
+    for (tag, remark, has_domain) in [
+        ("lab", "a, b: read as one configuration", true),
+        (
+            "lan",
+            "warning: a, b: their options contradict each other",
+            false,
+        ),
+    ] {
+        let second =
+            format!("dhcp-range=set:{tag},10.0.1.20,10.0.1.50\ndhcp-option=tag:{tag},3,10.0.1.1");
+        let facts =
+            read_dnsmasq_files(&[(Path::new("a"), first), (Path::new("b"), &second)]).unwrap();
+        let gateways: Vec<_> = facts
+            .subnets
+            .iter()
+            .filter_map(SubnetFact::gateway)
+            .collect();
+        assert_eq!(gateways, [[10, 0, 0, 1], [10, 0, 1, 1]].map(Address::from));
+        assert_eq!(
+            facts.subnets[1].options.contains_key(&OptionCode::Domain),
+            has_domain
+        );
+        assert!(facts.remarks[0].starts_with(remark), "{:?}", facts.remarks);
+    }
+}
+
+#[test]
+fn every_server_names_the_remedy_for_a_missing_include() {
+    for text in [
+        "include \"missing\";\nsubnet 10.75.0.0 netmask 255.255.255.0 {\n  range 10.75.0.50 10.75.0.99;\n}",
+        "conf-file=missing",
+        "{\"Dhcp4\": {<?include \"missing\"?>}}",
+        "$INCLUDE missing\n$ORIGIN example.org.\n@ 60 IN SOA ns hostmaster 1 1 1 1 1",
+    ] {
+        let reason = read("f", text).unwrap_err();
+        assert!(
+            reason.starts_with("f, line 1: cannot read missing"),
+            "{reason}"
+        );
+        assert!(
+            reason.ends_with("); correct that line, or comment it out"),
+            "{reason}"
+        );
+    }
 }
 
 #[test]

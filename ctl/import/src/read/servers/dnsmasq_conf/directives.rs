@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use ctl_servers::source::{Includes, Location, from_bytes, readable};
+use ctl_servers::source::{Includes, Location, from_bytes, readable, with_include_remedy};
 
 /// A line `keyword=field,field`.
 #[derive(Debug)]
@@ -25,16 +25,21 @@ struct DirectiveReader<'a> {
     late: Vec<Directive>,
 }
 
-/// In the order in which dnsmasq reads them.
-pub(super) fn read_directives(path: &Path, text: &str) -> Result<Vec<Directive>, String> {
+/// The directives of all files, in the order in which dnsmasq reads them.
+pub(super) fn read_directives(files: &[(&Path, &str)]) -> Result<Vec<Directive>, String> {
     let mut reader = DirectiveReader {
-        directory: path.parent().unwrap_or(path),
-        includes: Includes::of(path),
-        seen: path.canonicalize().into_iter().collect(),
+        directory: Path::new(""),
+        includes: Includes::of(Path::new("")),
+        seen: BTreeSet::new(),
         directives: Vec::new(),
         late: Vec::new(),
     };
-    reader.read_text(&Location::start_of(path), text, None, 0)?;
+    for &(path, text) in files {
+        (reader.directory, reader.includes) = (path.parent().unwrap_or(path), Includes::of(path));
+        if reader.is_first_visit(path) {
+            reader.read_text(&Location::start_of(path), text, None, 0)?;
+        }
+    }
     reader.directives.append(&mut reader.late);
     Ok(reader.directives)
 }
@@ -117,25 +122,31 @@ impl DirectiveReader<'_> {
         if name.is_empty() {
             return Ok(());
         }
-        let failed = |reason| format!("{at}: {reason}; correct that line, or comment it out");
+        let failed = |reason| format!("{at}: {reason}");
         let path = self.directory.join(readable(name));
         let names = if path.is_dir() {
-            let files = list_files(&path, &directive.fields[1..])
-                .map_err(|error| failed(format!("cannot read {}: {error}", path.display())))?;
+            let files = list_files(&path, &directive.fields[1..]).map_err(|error| {
+                failed(with_include_remedy(format!(
+                    "cannot read {}: {error}",
+                    path.display()
+                )))
+            })?;
             let directory = name.trim_end_matches('/');
             files.iter().map(|it| format!("{directory}/{it}")).collect()
         } else {
             vec![name.clone()]
         };
         for name in names {
-            let canonical = self.directory.join(readable(&name)).canonicalize();
-            if canonical.is_ok_and(|it| !self.seen.insert(it)) {
-                continue;
+            if self.is_first_visit(&self.directory.join(readable(&name))) {
+                let (start, text) = self.includes.read(&name, depth).map_err(failed)?;
+                self.read_text(&start, &text, implied, depth + 1)?;
             }
-            let (start, text) = self.includes.read(&name, depth).map_err(failed)?;
-            self.read_text(&start, &text, implied, depth + 1)?;
         }
         Ok(())
+    }
+
+    fn is_first_visit(&mut self, path: &Path) -> bool {
+        path.canonicalize().map_or(true, |it| self.seen.insert(it))
     }
 }
 

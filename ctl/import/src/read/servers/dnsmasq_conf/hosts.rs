@@ -44,6 +44,12 @@ impl ConfReader<'_> {
                 _ => return Err(directive.invalid()),
             }
         }
+        // dnsmasq keeps every IPv6 address of a host, but only the last IPv4 address.
+        let used = blocks.iter().copied().rfind(|it| it.first().is_ipv4());
+        for earlier in blocks.extract_if(.., |it| it.first().is_ipv4() && Some(*it) != used) {
+            self.facts.mentions.push((earlier.first(), at.clone()));
+            lost.push("an unused IPv4 address before the last one");
+        }
         let is_ignored = words.contains(&"ignore");
         if blocks.is_empty() {
             let subject = if is_ignored || name.is_empty() {

@@ -61,8 +61,46 @@ pub(super) fn looks_like_dnsmasq_conf(head: &str) -> bool {
     }
 }
 
-pub(super) fn read_dnsmasq_conf(path: &Path, text: &str) -> Result<ServerFacts, String> {
-    let directives = read_directives(path, text)?;
+/// Whether each line has the form of a directive. Without a typical keyword, that does not show that a file is dnsmasq's.
+pub(crate) fn has_only_directives(head: &str) -> bool {
+    let mut lines = head.lines().map(str::trim_ascii);
+    !head.is_empty() && lines.all(|it| is_blank(it) || split_keyword(it).is_some())
+}
+
+/// Reads several files as one configuration, as dnsmasq does with a `conf-dir`. Files with subnets whose options override each
+/// other must belong to different servers, so then each file is read by itself.
+pub(crate) fn read_dnsmasq_files(files: &[(&Path, &str)]) -> Result<ServerFacts, String> {
+    let (mut joined, mut apart) = (read_dnsmasq_conf(files)?, ServerFacts::default());
+    let mut files_with_subnets = 0;
+    for file in files {
+        let facts = read_dnsmasq_conf(&[*file])?;
+        files_with_subnets += usize::from(!facts.subnets.is_empty());
+        apart.extend(facts);
+    }
+    let keeps_options = |own: &SubnetFact| {
+        let mut around = joined
+            .subnets
+            .iter()
+            .filter(|it| it.prefix.contains(own.prefix));
+        around.any(|it| {
+            own.options
+                .iter()
+                .all(|(code, value)| it.options.get(code) == Some(value))
+        })
+    };
+    let names: Vec<_> = files.iter().map(|it| it.0.display().to_string()).collect();
+    let names = names.join(", ");
+    if files_with_subnets > 1 && !apart.subnets.iter().all(keeps_options) {
+        apart.remarks.insert(0, format!("warning: {names}: their options contradict each other, so each file is read as a dnsmasq of its own; if they belong to one, import a file with a conf-file line for each"));
+        return Ok(apart);
+    }
+    joined.remarks.insert(0, format!("{names}: read as one configuration of dnsmasq; import the files of different servers separately"));
+    Ok(joined)
+}
+
+/// Reads the paths and byte texts of one server's files.
+pub(super) fn read_dnsmasq_conf(files: &[(&Path, &str)]) -> Result<ServerFacts, String> {
+    let directives = read_directives(files)?;
     let (mut reader, mut ranges, mut hosts) = (ConfReader::default(), Vec::new(), Vec::new());
     reader.rules.only_interface = only_interface(&directives);
     for directive in &directives {

@@ -201,7 +201,7 @@ fn print_recovery_report(
         && differences
             .unlisted_claims()
             .iter()
-            .any(|it| !differences.has_ended(it))
+            .any(|it| !differences.coverage.has_ended(it))
     {
         output::note(
             "some unlisted claims are kept, since no file can know whether they have ended; release them yourself if so",

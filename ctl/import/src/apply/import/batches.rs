@@ -32,7 +32,7 @@ impl ImportRun<'_> {
             return Ok(());
         }
         if claim.exported.is_none() || claim.target == Some(ClaimTarget::ScopeRange) {
-            self.undrain_pool_temporarily(&location.pool).await?;
+            self.draining.suspend(&location.pool).await?;
         }
         let full = self.batch.claims.len() >= BATCH_OPERATIONS_MAX;
         if full || self.batch.bytes + bytes > BATCH_BYTES_MAX {

@@ -2,6 +2,7 @@
 
 mod batches;
 mod dhcp_ranges;
+mod draining;
 mod existing;
 mod exported_pool;
 mod hosts;
@@ -62,7 +63,7 @@ impl ImportRun<'_> {
     /// Ends the import, also if it has failed.
     pub(crate) async fn finish(mut self, outcome: Result<(), CliError>) -> Result<(), CliError> {
         let outcome = outcome
-            .and(self.restore_pool_draining().await)
+            .and(self.draining.resume().await)
             .and(self.reserve_refused_row_blocks().await);
         self.progress.end();
         self.print_summary();

@@ -6,8 +6,6 @@ use api::views::Pool;
 use client::Answer;
 use ctl_core::failure::CliError;
 use ctl_core::pool_notes::next_hop_warning;
-use ipam_types::name::Name;
-use serde_json::{Value, json};
 
 use super::exported_pool;
 use super::report::RowOutcome;
@@ -58,7 +56,7 @@ impl ImportRun<'_> {
         let is_exact =
             pool.resolved_cidrs.is_empty() || self.support.cluster_accepts_exports().await?;
         if let (false, Some(parent)) = (is_exact && !pool.resolved_cidrs.is_empty(), &pool.parent) {
-            self.undrain_pool_temporarily(&parent.to_string()).await?;
+            self.draining.suspend(&parent.to_string()).await?;
         }
         let mut answer = self.send_pool_create(pool, is_exact).await;
         if let Err(client::Error::Refused(problem)) = &answer {
@@ -93,8 +91,9 @@ impl ImportRun<'_> {
                 if let Some(warning) = next_hop_warning(&answer.body) {
                     self.print_note(&warning);
                 }
-                self.draining
-                    .extend((pool.drain && !is_dry).then_some(answer.body.name));
+                if pool.drain && !is_dry {
+                    self.draining.add(answer.body.name);
+                }
             }
             Ok(_) => {
                 self.report.record_outcome(location, RowOutcome::Unchanged);
@@ -148,29 +147,5 @@ impl ImportRun<'_> {
         } else {
             exported_pool::create_exported_pool(&self.client, self.tenant, pool).await
         }
-    }
-
-    /// Lets a draining pool that this run has created accept a row that is not from an export, until the run ends.
-    pub(super) async fn undrain_pool_temporarily(&mut self, pool: &str) -> Result<(), CliError> {
-        if let Some(index) = self.draining.iter().position(|name| name.as_str() == pool) {
-            let name = self.draining.swap_remove(index);
-            self.set_drain(&name, &json!({ "drain": false })).await?;
-            self.pools_to_drain.push(name);
-        }
-        Ok(())
-    }
-
-    pub(super) async fn restore_pool_draining(&mut self) -> Result<(), CliError> {
-        for pool in std::mem::take(&mut self.pools_to_drain) {
-            self.set_drain(&pool, &json!({ "drain": true })).await?;
-        }
-        Ok(())
-    }
-
-    async fn set_drain(&self, pool: &Name, patch: &Value) -> Result<(), CliError> {
-        self.client
-            .pool_edit(self.tenant, pool, patch, None)
-            .await?;
-        Ok(())
     }
 }

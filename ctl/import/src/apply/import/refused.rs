@@ -32,8 +32,10 @@ impl ImportRun<'_> {
         if rows.is_empty() || self.import.dry_run.dry_run {
             return Ok(());
         }
-        let mut open: Vec<(String, Prefix)> =
-            self.row_blocks_by_pool(&rows).await?.into_iter().collect();
+        let pools = ImportPoolIndex::default()
+            .reload(&self.client, self.tenant)
+            .await?;
+        let mut open = Vec::from_iter(row_blocks_by_pool(&rows, &pools, self.import.space()));
         let (mut reserved, mut failed) = (0_usize, BTreeMap::new());
         while !open.is_empty() {
             let blocks = open.split_off(open.len().saturating_sub(RESERVATIONS_PER_BATCH_MAX));
@@ -78,72 +80,6 @@ impl ImportRun<'_> {
         Ok(())
     }
 
-    /// The parts of the rows' blocks that lie in pools of the tenant, each with its innermost pool.
-    async fn row_blocks_by_pool(
-        &self,
-        rows: &[RowRef],
-    ) -> Result<BTreeSet<(String, Prefix)>, CliError> {
-        let pools = ImportPoolIndex::default()
-            .reload(&self.client, self.tenant)
-            .await?;
-        let mut spaces = BTreeMap::new();
-        for pool in pools.existing().values() {
-            let aliases = pool.status.aliases.iter().map(|alias| alias.name.as_str());
-            spaces.extend(
-                aliases
-                    .chain([pool.name.as_str()])
-                    .map(|name| (name, &pool.status.space)),
-            );
-        }
-        let mut blocks = BTreeSet::new();
-        let all_spaces: BTreeSet<&Name> = spaces.values().copied().collect();
-        // A pool's row comes before the rows in it. Another tenant's pool takes no reservations.
-        for row in rows
-            .iter()
-            .filter(|row| row.networks.is_empty() || !row.pool.contains('/'))
-        {
-            let space = spaces
-                .get(row.pool.as_str())
-                .copied()
-                .or(row.space.as_ref());
-            let space = space.unwrap_or(self.import.space());
-            let mut wanted: Vec<Prefix> = row.cidr.parse().into_iter().collect();
-            for one in &row.networks {
-                spaces.entry(row.name.as_str()).or_insert(space);
-                // A root pool is refused if another one has its addresses, and that one must stay usable.
-                wanted.extend((!row.pool.is_empty()).then_some(one.cidr.0));
-                wanted.extend(one.gateway.map(Prefix::single));
-            }
-            // The host may be in any space if the row's pool is wrong, and any cell of a refused row of an export may be.
-            let is_elsewhere = |pool: &Pool| {
-                let has = |block: &Prefix| {
-                    pool.status
-                        .allocated_cidrs
-                        .iter()
-                        .any(|it| it.0.overlaps(*block))
-                };
-                pool.name.as_str() == row.pool && !wanted.iter().any(has)
-            };
-            let is_unknown = !row.pool.is_empty() && !spaces.contains_key(row.pool.as_str());
-            let is_doubtful = row.origin.generation.is_some()
-                || is_unknown
-                || pools.existing().values().any(is_elsewhere);
-            for space in all_spaces.iter().filter(|it| **it == space || is_doubtful) {
-                for part in wanted
-                    .iter()
-                    .flat_map(|block| pools.split_around_pools(space, *block))
-                {
-                    blocks.extend(
-                        pools
-                            .innermost_pool_containing(space, part)
-                            .map(|(_, pool)| (pool.name.clone(), part)),
-                    );
-                }
-            }
-        }
-        Ok(blocks)
-    }
-
     /// The releases of the reservations that overlap these blocks of a pool, if one of them has caused the problem.
     pub(super) async fn releases_for_blocking_reservations(
         &mut self,
@@ -170,6 +106,70 @@ impl ImportRun<'_> {
         let releases = inside.map(|it| BatchOperation::release(&it.name, it.status.generation));
         Ok(releases.collect())
     }
+}
+
+/// The parts of the rows' blocks that lie in pools of the tenant, each with its innermost pool.
+fn row_blocks_by_pool(
+    rows: &[RowRef],
+    pools: &ImportPoolIndex,
+    default_space: &Name,
+) -> BTreeSet<(String, Prefix)> {
+    let mut spaces = BTreeMap::new();
+    for pool in pools.existing().values() {
+        let aliases = pool.status.aliases.iter().map(|alias| alias.name.as_str());
+        spaces.extend(
+            aliases
+                .chain([pool.name.as_str()])
+                .map(|name| (name, &pool.status.space)),
+        );
+    }
+    let mut blocks = BTreeSet::new();
+    let all_spaces: BTreeSet<&Name> = spaces.values().copied().collect();
+    // A pool's row comes before the rows in it. Another tenant's pool takes no reservations.
+    for row in rows
+        .iter()
+        .filter(|row| row.networks.is_empty() || !row.pool.contains('/'))
+    {
+        let space = spaces
+            .get(row.pool.as_str())
+            .copied()
+            .or(row.space.as_ref());
+        let space = space.unwrap_or(default_space);
+        let mut wanted: Vec<Prefix> = row.cidr.parse().into_iter().collect();
+        for one in &row.networks {
+            spaces.entry(row.name.as_str()).or_insert(space);
+            // A root pool is refused if another one has its addresses, and that one must stay usable.
+            wanted.extend((!row.pool.is_empty()).then_some(one.cidr.0));
+            wanted.extend(one.gateway.map(Prefix::single));
+        }
+        // The host may be in any space if the row's pool is wrong, and any cell of a refused row of an export may be.
+        let is_elsewhere = |pool: &Pool| {
+            let has = |block: &Prefix| {
+                pool.status
+                    .allocated_cidrs
+                    .iter()
+                    .any(|it| it.0.overlaps(*block))
+            };
+            pool.name.as_str() == row.pool && !wanted.iter().any(has)
+        };
+        let is_unknown = !row.pool.is_empty() && !spaces.contains_key(row.pool.as_str());
+        let is_doubtful = row.origin.generation.is_some()
+            || is_unknown
+            || pools.existing().values().any(is_elsewhere);
+        for space in all_spaces.iter().filter(|it| **it == space || is_doubtful) {
+            for part in wanted
+                .iter()
+                .flat_map(|block| pools.split_around_pools(space, *block))
+            {
+                blocks.extend(
+                    pools
+                        .innermost_pool_containing(space, part)
+                        .map(|(_, pool)| (pool.name.clone(), part)),
+                );
+            }
+        }
+    }
+    blocks
 }
 
 fn reserve_block_operation((pool, block): &(String, Prefix)) -> BatchOperation {

@@ -15,6 +15,7 @@ use ipam_types::name::Name;
 use ipam_types::view::Purpose;
 use tokio::task::JoinSet;
 
+use super::draining::DrainingPools;
 use super::report::{ImportReport, RowOutcome};
 use crate::args::Import;
 use crate::inventory::loader::Loader;
@@ -61,14 +62,11 @@ pub(crate) struct ImportRun<'a> {
     pub(super) dry_run_pools: BTreeSet<String>,
     /// Classes that exist only in a dry run.
     pub(super) dry_run_classes: BTreeSet<String>,
-    /// The draining pools that this run has created.
-    pub(super) draining: Vec<Name>,
+    pub(super) draining: DrainingPools<'a>,
     /// The refused rows whose blocks may be free.
     pub(super) refused: Vec<RowRef>,
     /// The reservations for rows that earlier runs refused, once they are needed.
     pub(super) earlier_reservations: Option<Vec<Claim>>,
-    /// New pools that are drained once they have their claims.
-    pub(super) pools_to_drain: Vec<Name>,
     pub(super) batch: PendingBatch,
     pub(super) sent: JoinSet<CompletedBatch>,
     /// The number of rows that a dry run has described.
@@ -98,10 +96,9 @@ impl<'a> ImportRun<'a> {
             vlans: None,
             dry_run_pools: BTreeSet::new(),
             dry_run_classes: BTreeSet::new(),
-            draining: Vec::new(),
+            draining: DrainingPools::new(&context.client, &options.tenant),
             refused: Vec::new(),
             earlier_reservations: None,
-            pools_to_drain: Vec::new(),
             batch: PendingBatch::default(),
             sent: JoinSet::new(),
             dry_run_rows_shown: 0,

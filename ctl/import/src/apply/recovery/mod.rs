@@ -109,7 +109,7 @@ async fn recover_claims(
     // A sighting gets the address of a restored claim only once that claim has moved.
     let (waiting, mut planned): (Vec<_>, Vec<_>) = take(&mut plan.claims)
         .into_iter()
-        .partition(|it| plan.displaces_without_authority(it));
+        .partition(|it| it.displaces_without_authority(plan.inventory));
     create_claims(target, client, tenant, plan, &planned).await?;
     if plan.conflict_count() == 0 {
         create_claims(target, client, tenant, plan, &waiting).await?;

@@ -6,12 +6,15 @@ use ctl_core::output::shown;
 use ipam_types::command::Placement;
 use ipam_types::prefix::Prefix;
 
-use super::{RecoveryClaim, RecoveryDiff};
+use super::RecoveryDiff;
+use crate::facts::findings::Findings;
 use crate::inventory::allocations::BlockUse;
-use crate::inventory::claims::{ClaimSummary, labelled_dns_name, labelled_macs, terraform_marker};
+use crate::inventory::claims::{
+    ClaimSummary, Inventory, labelled_dns_name, labelled_macs, terraform_marker,
+};
 use crate::plan::recovery::evidence::is_released;
 use crate::plan::recovery::merge::{Verdict, stated_dns_name};
-use crate::plan::recovery::report::{RecoveryChange, claim_report_row, describe_replaced_claims};
+use crate::plan::recovery::report::{RecoveryChange, describe_replaced_claims};
 use crate::plan::step::{RowRef, is_name_of_row};
 
 impl<'a> RecoveryDiff<'a> {
@@ -42,12 +45,15 @@ impl<'a> RecoveryDiff<'a> {
         {
             named.name = pool;
         }
-        let pool = carved_from.unwrap_or_else(|| self.pool_for_claim_row(&claim, &name, block));
+        let pool =
+            carved_from.unwrap_or_else(|| pool_for_claim_row(self.inventory, &claim, &name, block));
         self.cover_pool(&location.origin, &claim, &pool);
         let blocking = self.inventory.overlapping(&pool, block);
         match verdict {
             None => {}
-            Some(Verdict::Merged) => return self.settle_macs(location, &claim, &pool, block),
+            Some(Verdict::Merged) => {
+                return self.listed.settle_macs(location, &claim, &pool, block);
+            }
             Some(Verdict::Overrides(note)) => return self.notes.push(note),
             Some(Verdict::Ended(note)) => {
                 return self
@@ -55,8 +61,7 @@ impl<'a> RecoveryDiff<'a> {
                     .add("ended", location.origin.source.clone(), || note);
             }
             Some(Verdict::Conflict(detail)) => {
-                self.matched_claims
-                    .extend(blocking.iter().map(|held| held.name.as_str()));
+                self.mark_matched(&blocking);
                 return self.record_conflict(&claim, detail);
             }
         }
@@ -78,13 +83,11 @@ impl<'a> RecoveryDiff<'a> {
             return;
         }
         if location.origin.is_implied && !blocking.is_empty() {
-            return self
-                .matched_claims
-                .extend(blocking.iter().map(|held| held.name.as_str()));
+            return self.mark_matched(&blocking);
         }
         // A row without a name of its own means the claim that has its block.
         let name = match blocking[..] {
-            [held] if self.is_host_inside_claim(location, block, held) => {
+            [held] if is_host_inside_claim(self.inventory, location, block, held) => {
                 return self.record_claim_in_use(held, None);
             }
             [held]
@@ -119,8 +122,11 @@ impl<'a> RecoveryDiff<'a> {
     ) {
         let name = claim.name.clone().unwrap_or_default();
         let mut blocking = self.inventory.overlapping(pool, block);
-        self.settle_macs(location, &claim, pool, block);
-        match self.check_duplicate_row(location, pool, &claim, block) {
+        self.listed.settle_macs(location, &claim, pool, block);
+        match self
+            .listed
+            .check_duplicate_row(location, pool, &claim, block)
+        {
             Some(Err(detail)) if !location.origin.is_implied => {
                 return self.record_conflict(&claim, detail);
             }
@@ -130,7 +136,7 @@ impl<'a> RecoveryDiff<'a> {
         let namesake = self.inventory.claims.get(&name);
         let mut is_superseded = false;
         if let Some(held) = namesake {
-            self.warn_of_kept_lease(location, &claim, held);
+            warn_of_kept_lease(&mut self.remarks, location, &claim, held);
             let same_owner = claim.owner.is_none() || claim.owner == held.owner;
             is_superseded = self.is_superseded(location, &claim, held);
             if held.pool == pool && held.block == block && same_owner && !is_superseded {
@@ -149,7 +155,7 @@ impl<'a> RecoveryDiff<'a> {
                         ..claim.clone()
                     });
                 }
-                self.warn_of_ignored_lease(location, &claim, held);
+                warn_of_ignored_lease(&mut self.remarks, location, &claim, held);
                 return self.record_claim_in_use(held, claim.ttl_seconds);
             }
             blocking.retain(|other| other.name != name);
@@ -159,8 +165,7 @@ impl<'a> RecoveryDiff<'a> {
                 claim.owner = claim.owner.or_else(|| held.owner.clone());
             }
         }
-        self.matched_claims
-            .extend(blocking.iter().map(|held| held.name.as_str()));
+        self.mark_matched(&blocking);
         if let Some(detail) = blocking
             .iter()
             .find_map(|held| self.conflict_reason(location, held, block))
@@ -184,44 +189,16 @@ impl<'a> RecoveryDiff<'a> {
             ),
             None => (RecoveryChange::Add, String::new()),
         };
-        self.lines.push(claim_report_row(change, &claim, detail));
-        self.mark_listed_as_new(pool, block);
-        self.claims.push(RecoveryClaim {
-            line: self.lines.len() - 1,
-            is_successor: namesake.is_some() && claim.exported.is_none(),
-            claim,
-            is_export: location.origin.generation.is_some(),
-            is_implied: location.origin.is_implied,
-            location: location.clone(),
-        });
+        self.listed.mark_as_new(pool, block, self.claims.len());
+        let is_successor = namesake.is_some() && claim.exported.is_none();
+        let new = self.add_claim(location, claim, change, detail);
+        new.is_successor = is_successor;
+        new.is_export = location.origin.generation.is_some();
+        new.is_implied = location.origin.is_implied;
         let moved =
             namesake.filter(|held| held.pool != pool && location.origin.generation.is_none());
         self.moves
             .extend(moved.map(|held| (self.lines.len() - 1, held)));
-    }
-
-    /// A table cannot say that a claim has no lease. If the backup's lease is out of date, no client renews it, and it frees the address.
-    fn warn_of_kept_lease(&mut self, location: &RowRef, claim: &ClaimCreate, held: &ClaimSummary) {
-        let keeps_lease = held.is_from_backup && held.has_lease && claim.ttl_seconds.is_none();
-        if is_table_row(location, claim) && keeps_lease {
-            self.remarks.add("lease", location.origin.source.clone(), || {
-                format!("warning: {} keeps the lease that it has in the backup, and loses its address unless its client renews that lease. If the claim still has a lease, state it in the column ttlSeconds; if the claim no longer has a lease, release the claim and pass the file again", held.name)
-            });
-        }
-    }
-
-    /// A row that confirms a claim cannot add a lease to that claim, so the client's renewals would be refused.
-    fn warn_of_ignored_lease(
-        &mut self,
-        location: &RowRef,
-        claim: &ClaimCreate,
-        held: &ClaimSummary,
-    ) {
-        if is_table_row(location, claim) && !held.has_lease && claim.ttl_seconds.is_some() {
-            self.remarks.add("no lease", location.origin.source.clone(), || {
-                format!("warning: {} stays without a lease, because a row cannot add one to an existing claim. If the claim now has a lease, release the claim and pass the file again", held.name)
-            });
-        }
     }
 
     /// Whether a row replaces its namesake even at the same block and with the same owner.
@@ -253,8 +230,7 @@ impl<'a> RecoveryDiff<'a> {
         claim: ClaimCreate,
         blocking: &[&'a ClaimSummary],
     ) {
-        self.matched_claims
-            .extend(blocking.iter().map(|held| held.name.as_str()));
+        self.mark_matched(blocking);
         let ended = blocking.iter().filter(|held| {
             held.is_from_backup
                 && !held.is_reservation
@@ -262,19 +238,9 @@ impl<'a> RecoveryDiff<'a> {
         });
         let ended: Vec<&str> = ended.map(|held| held.name.as_str()).collect();
         self.ended_claims.extend(ended);
-        self.lines.push(claim_report_row(
-            RecoveryChange::Add,
-            &claim,
-            "in its grace period".to_owned(),
-        ));
-        self.claims.push(RecoveryClaim {
-            line: self.lines.len() - 1,
-            claim,
-            is_successor: false,
-            is_export: true,
-            is_implied: true,
-            location: location.clone(),
-        });
+        let detail = "in its grace period".to_owned();
+        let new = self.add_claim(location, claim, RecoveryChange::Add, detail);
+        (new.is_export, new.is_implied) = (true, true);
     }
 
     /// Takes a row that describes a range claim. It holds a pool, so no claim of a block is in its way.
@@ -297,35 +263,8 @@ impl<'a> RecoveryDiff<'a> {
             self.unchanged += 1;
             return;
         }
-        self.lines
-            .push(claim_report_row(RecoveryChange::Add, &claim, String::new()));
-        self.claims.push(RecoveryClaim {
-            line: self.lines.len() - 1,
-            claim,
-            is_successor: false,
-            is_export: true,
-            is_implied: false,
-            location: location.clone(),
-        });
-    }
-
-    /// Whether the row is a user of a larger claim, such as a host in a claimed subnet, and not its successor.
-    fn is_host_inside_claim(&self, location: &RowRef, block: Prefix, held: &ClaimSummary) -> bool {
-        let pool = self.inventory.pools().get(&held.pool);
-        let is_of_hosts =
-            pool.is_some_and(|pool| pool.status.default_prefix_length == Some(block.length()));
-        let is_host = block.is_single() && !is_of_hosts && location.origin.generation.is_none();
-        held.block != block && held.block.contains(block) && (location.is_unnamed() || is_host)
-    }
-
-    /// The pool of a row. That of a selector is known only if the cluster has the claim there.
-    fn pool_for_claim_row(&self, claim: &ClaimCreate, name: &str, block: Prefix) -> String {
-        let held = self.inventory.claims.get(name);
-        let held = held.filter(|held| held.block == block);
-        let named = claim.pool.as_ref().map(PoolRef::to_string);
-        named
-            .or_else(|| Some(held?.pool.clone()))
-            .unwrap_or_default()
+        let new = self.add_claim(location, claim, RecoveryChange::Add, String::new());
+        new.is_export = true;
     }
 
     /// Why a file does not win over this claim.
@@ -365,6 +304,64 @@ impl<'a> RecoveryDiff<'a> {
             .map(|it| format!("the Kubernetes cluster {it}"));
         let user = pod.or(node).filter(|_| !held.is_from_backup)?;
         Some(format!("{user} is using {}", held.block))
+    }
+}
+
+/// Whether the row is a user of a larger claim, such as a host in a claimed subnet, and not its successor.
+fn is_host_inside_claim(
+    inventory: &Inventory,
+    location: &RowRef,
+    block: Prefix,
+    held: &ClaimSummary,
+) -> bool {
+    let pool = inventory.pools().get(&held.pool);
+    let is_of_hosts =
+        pool.is_some_and(|pool| pool.status.default_prefix_length == Some(block.length()));
+    let is_host = block.is_single() && !is_of_hosts && location.origin.generation.is_none();
+    held.block != block && held.block.contains(block) && (location.is_unnamed() || is_host)
+}
+
+/// The pool of a row. That of a selector is known only if the cluster has the claim there.
+fn pool_for_claim_row(
+    inventory: &Inventory,
+    claim: &ClaimCreate,
+    name: &str,
+    block: Prefix,
+) -> String {
+    let held = inventory.claims.get(name);
+    let held = held.filter(|held| held.block == block);
+    let named = claim.pool.as_ref().map(PoolRef::to_string);
+    named
+        .or_else(|| Some(held?.pool.clone()))
+        .unwrap_or_default()
+}
+
+/// A table cannot say that a claim has no lease. If the backup's lease is out of date, no client renews it, and it frees the address.
+fn warn_of_kept_lease(
+    remarks: &mut Findings<&'static str>,
+    location: &RowRef,
+    claim: &ClaimCreate,
+    held: &ClaimSummary,
+) {
+    let keeps_lease = held.is_from_backup && held.has_lease && claim.ttl_seconds.is_none();
+    if is_table_row(location, claim) && keeps_lease {
+        remarks.add("lease", location.origin.source.clone(), || {
+                format!("warning: {} keeps the lease that it has in the backup, and loses its address unless its client renews that lease. If the claim still has a lease, state it in the column ttlSeconds; if the claim no longer has a lease, release the claim and pass the file again", held.name)
+            });
+    }
+}
+
+/// A row that confirms a claim cannot add a lease to that claim, so the client's renewals would be refused.
+fn warn_of_ignored_lease(
+    remarks: &mut Findings<&'static str>,
+    location: &RowRef,
+    claim: &ClaimCreate,
+    held: &ClaimSummary,
+) {
+    if is_table_row(location, claim) && !held.has_lease && claim.ttl_seconds.is_some() {
+        remarks.add("no lease", location.origin.source.clone(), || {
+                format!("warning: {} stays without a lease, because a row cannot add one to an existing claim. If the claim now has a lease, release the claim and pass the file again", held.name)
+            });
     }
 }
 

@@ -1,6 +1,7 @@
 //! Compares the rows of the files with the restored state. Changes nothing.
 
 mod holders;
+mod listed;
 mod opening;
 mod pools;
 mod sightings;
@@ -14,11 +15,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::fields::{ClaimPurpose, PoolRef};
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::{Pool, TenantRecovery};
+use ctl_core::output::shown;
 use ipam_types::command::Range;
 use ipam_types::name::Name;
-use ipam_types::prefix::{Address, Prefix};
+use ipam_types::prefix::Prefix;
 use serde_json::Value;
 
+use self::listed::ListedClaims;
 use super::evidence::Evidence;
 use super::policy::Refusal;
 use super::report::{RecoveryChange, RecoveryReportRow, claim_report_row};
@@ -27,7 +30,7 @@ use crate::facts::StatedVlan;
 use crate::facts::findings::Findings;
 use crate::facts::origin::Authority;
 use crate::inventory::allocations::Allocations;
-use crate::inventory::claims::{ClaimSummary, Inventory, labelled_dns_name, labelled_macs};
+use crate::inventory::claims::{ClaimSummary, Inventory};
 use crate::plan::step::RowRef;
 
 /// A recovery claim to send.
@@ -43,20 +46,6 @@ pub(crate) struct RecoveryClaim {
     /// The row only mentions the block, as a gateway or a range. It is no error if the block is taken.
     pub(crate) is_implied: bool,
     pub(crate) location: RowRef,
-}
-
-/// The claim that holds a block according to a row.
-#[derive(Debug)]
-struct ListedClaim {
-    name: String,
-    block: Prefix,
-    macs: Vec<String>,
-    dns_name: Option<String>,
-
-    /// Its index among the claims to send, unless the cluster has it.
-    new_claim: Option<usize>,
-    /// Where the row is.
-    at: String,
 }
 
 /// The result of the comparison.
@@ -99,8 +88,6 @@ pub(crate) struct RecoveryDiff<'a> {
     pub(crate) exact_pools: BTreeMap<Name, PoolCreate>,
     /// The rows of sheets whose networks have a pool.
     pub(crate) existing_networks: Vec<(RowRef, StatedVlan)>,
-    /// The pools of which an export lists a claim.
-    pools_with_exported_claims: BTreeSet<String>,
     /// Rows that take their name from a claim in another pool: the line of the report, and that claim.
     moves: Vec<(usize, &'a ClaimSummary)>,
     /// Pools that a row describes. Such a row says nothing about the addresses in use.
@@ -118,8 +105,7 @@ pub(crate) struct RecoveryDiff<'a> {
     matched_claims: BTreeSet<&'a str>,
     /// Those of them that a row replaces.
     ended_claims: BTreeSet<&'a str>,
-    /// The pools that an export describes, and those that a Terraform state does.
-    exported_pools: BTreeSet<String>,
+    /// The pools that a Terraform state describes.
     pub(crate) terraform_pools: BTreeSet<String>,
     /// Pools that are draining in the backup only.
     pub(crate) no_longer_draining: BTreeSet<String>,
@@ -129,11 +115,7 @@ pub(crate) struct RecoveryDiff<'a> {
     stated_ranges: BTreeMap<String, Vec<Range>>,
     /// Number of sightings in DHCP ranges that may be no leases.
     pub(crate) seen_in_dhcp_ranges: u64,
-    /// The rows so far, by pool and first address, and by name: the block and where the row is.
-    blocks: BTreeMap<(String, Address), ListedClaim>,
-    names: BTreeMap<String, (Prefix, String)>,
-    /// The hosts whose MAC address a table states, with that row.
-    settled_macs: BTreeMap<(String, Prefix), String>,
+    listed: ListedClaims<'a>,
     /// Subnets that the rows' masks suggest and that the cluster has as a part of their parent.
     merged: BTreeMap<String, PoolRef>,
 }
@@ -152,7 +134,6 @@ impl<'a> RecoveryDiff<'a> {
             mentioned_claims: unlisted::mentioned_claims(inventory, &evidence),
             evidence,
             ended_claims: BTreeSet::new(),
-            exported_pools: BTreeSet::new(),
             terraform_pools: BTreeSet::new(),
             no_longer_draining: BTreeSet::new(),
             with_added_controllers: BTreeSet::new(),
@@ -175,7 +156,6 @@ impl<'a> RecoveryDiff<'a> {
             early_edits: Vec::new(),
             edits: Vec::new(),
             exact_pools: BTreeMap::new(),
-            pools_with_exported_claims: BTreeSet::new(),
             existing_networks: Vec::new(),
             moves: Vec::new(),
             described_pools: BTreeSet::new(),
@@ -185,9 +165,7 @@ impl<'a> RecoveryDiff<'a> {
             pools_with_claims: BTreeSet::new(),
             coverage: unlisted::Coverage::default(),
             matched_claims: BTreeSet::new(),
-            blocks: BTreeMap::new(),
-            names: BTreeMap::new(),
-            settled_macs: BTreeMap::new(),
+            listed: ListedClaims::new(inventory),
             merged: BTreeMap::new(),
         }
     }
@@ -257,71 +235,29 @@ impl<'a> RecoveryDiff<'a> {
             .count()
     }
 
-    /// Records a row. If an earlier one has its block or its name: whether the two agree.
-    fn check_duplicate_row(
+    /// Adds a claim to send, with its line of the report. The caller sets the flags that apply.
+    fn add_claim(
         &mut self,
         location: &RowRef,
-        pool: &str,
-        claim: &ClaimCreate,
-        block: Prefix,
-    ) -> Option<Result<(), String>> {
-        let name = claim.name.clone().unwrap_or_default();
-        let named = self.names.get(&name).map(|(block, at)| (*block, at));
-        if let Some((_, at)) = named.filter(|(other, _)| *other == block) {
-            // Pools of two spaces can have the same block, but the tenant has only one claim of each name.
-            let is_in_other_pool =
-                location.origin.generation.is_none() && self.listed_claim(pool, block).is_none();
-            return Some(if is_in_other_pool {
-                Err(format!(
-                    "{} contradicts {at}, which has {name} in another pool",
-                    location.at()
-                ))
-            } else {
-                Ok(())
-            });
-        }
-        let before = self.listed_claim(pool, block).map(|it| (it.block, &it.at));
-        if let Some((other, at)) = named.or(before) {
-            return Some(Err(format!(
-                "{} contradicts {at}, which has {other}",
-                location.at()
-            )));
-        }
-        let (mut macs, at) = (labelled_macs(&claim.labels), location.at());
-        let mut dns_name = labelled_dns_name(&claim.labels);
-        if let Some(namesake) = self.inventory.claims.get(&name)
-            && claim.exported.is_none()
-        {
-            if macs.is_empty() {
-                macs.clone_from(&namesake.macs);
-            }
-            dns_name = dns_name.or(namesake.dns_name.clone());
-        }
-        self.names.insert(name.clone(), (block, at.clone()));
-        let listed = ListedClaim {
-            name,
-            block,
-            macs,
-            dns_name,
-            new_claim: None,
-            at,
-        };
-        self.blocks.insert((pool.to_owned(), block.first()), listed);
-        None
+        claim: ClaimCreate,
+        change: RecoveryChange,
+        detail: String,
+    ) -> &mut RecoveryClaim {
+        self.lines.push(claim_report_row(change, &claim, detail));
+        self.claims.push_mut(RecoveryClaim {
+            line: self.lines.len() - 1,
+            claim,
+            is_successor: false,
+            is_export: false,
+            is_implied: false,
+            location: location.clone(),
+        })
     }
 
-    /// Notes that the row for this block has the next claim to send.
-    fn mark_listed_as_new(&mut self, pool: &str, block: Prefix) {
-        if let Some(listed) = self.blocks.get_mut(&(pool.to_owned(), block.first())) {
-            listed.new_claim = Some(self.claims.len());
-        }
-    }
-
-    /// The last row so far that overlaps a block.
-    fn listed_claim(&self, pool: &str, block: Prefix) -> Option<&ListedClaim> {
-        let mut up_to = self.blocks.range(..=(pool.to_owned(), block.last()));
-        let ((of, _), listed) = up_to.next_back()?;
-        (of == pool && listed.block.overlaps(block)).then_some(listed)
+    /// Records that a row confirms or replaces these claims of the cluster.
+    fn mark_matched(&mut self, claims: &[&'a ClaimSummary]) {
+        self.matched_claims
+            .extend(claims.iter().map(|held| held.name.as_str()));
     }
 
     pub(crate) fn record_conflict(&mut self, claim: &ClaimCreate, detail: String) {
@@ -331,6 +267,13 @@ impl<'a> RecoveryDiff<'a> {
 }
 
 impl RecoveryClaim {
+    /// Whether the row may replace nothing, but is for the block of a claim that another row ends.
+    pub(crate) fn displaces_without_authority(&self, inventory: &Inventory) -> bool {
+        let pool = shown(self.claim.pool.as_ref());
+        let is_claimed = |block: Prefix| !inventory.overlapping(&pool, block).is_empty();
+        !self.location.origin.names_holder() && self.location.cidr.parse().is_ok_and(is_claimed)
+    }
+
     /// The refused claim as a router or a fixed host, if that is what its address calls for.
     pub(crate) fn with_placement(
         &self,

@@ -44,9 +44,9 @@ impl RecoveryDiff<'_> {
             .collect();
         let decided = pools.into_iter().map(|pool| {
             let known = inventory.pools().get(pool);
-            let is_listed = self.coverage.has_holders(pool) || self.is_exported(pool);
+            let is_listed = self.coverage.has_holders(pool) || self.coverage.is_exported(pool);
             // A client without evidence may have begun to use other pools after the backup.
-            let elsewhere = with_other_clients.values().next().filter(|_| !self.terraform_pools.contains(pool) && !self.is_exported(pool));
+            let elsewhere = with_other_clients.values().next().filter(|_| !self.terraform_pools.contains(pool) && !self.coverage.is_exported(pool));
             let reason = if self.flags.keep_closed {
                 Some("--keep-closed was given".to_owned())
             } else if self.without_gateway.contains(pool) {

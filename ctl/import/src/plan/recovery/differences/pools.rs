@@ -10,6 +10,7 @@ use ipam_types::prefix::Prefix;
 use serde_json::{Map, Value, json};
 
 use super::RecoveryDiff;
+use super::terraform::terraform_pool_conflict;
 use super::vlans::{open_pool_warning, patch_vlan, unknown_vlan_conflict};
 use crate::inventory::claims::ClaimSummary;
 use crate::plan::recovery::exports::is_of_other_cluster;
@@ -81,14 +82,14 @@ impl RecoveryDiff<'_> {
                 detail,
             ));
         }
-        let conflict = self.terraform_pool_conflict(location, &pool);
+        let conflict = terraform_pool_conflict(self.inventory, self.allocations, location, &pool);
         if let Some(detail) = conflict.or_else(|| unknown_vlan_conflict(known, &pool)) {
             let line = pool_report_row(RecoveryChange::Conflict, &pool, &blocks, detail);
             return self.lines.push(line);
         }
         let is_export = !pool.resolved_cidrs.is_empty() && location.origin.terraform.is_none();
         if is_export && !is_of_other_cluster(&location.origin, self.recovery) {
-            self.exported_pools.insert(pool.name.clone());
+            self.coverage.exported_pools.insert(pool.name.clone());
         }
         let has_former_name = pool
             .aliases
@@ -146,8 +147,7 @@ impl RecoveryDiff<'_> {
             let is_ended = |held: &&&ClaimSummary| held.is_reservation && held.is_from_backup;
             self.pool_blockers.extend(blocking.iter().filter(is_ended));
         }
-        self.matched_claims
-            .extend(blocking.iter().map(|held| held.name.as_str()));
+        self.mark_matched(&blocking);
         self.lines.push(pool_report_row(
             RecoveryChange::Pool,
             &pool,

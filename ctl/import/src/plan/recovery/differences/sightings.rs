@@ -7,34 +7,19 @@
 use api::address_range;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
 use api::requests::ClaimCreate;
-use ctl_core::output::shown;
 use ipam_types::command::Range;
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
 
-use super::{RecoveryClaim, RecoveryDiff};
+use super::RecoveryDiff;
 use crate::facts::origin::Authority;
 use crate::inventory::allocations::BlockUse;
 use crate::inventory::claims::{ClaimSummary, labelled_dns_name, labelled_macs, macs_differ};
 use crate::plan::recovery::evidence::Evidence;
-use crate::plan::recovery::report::{RecoveryChange, RecoveryReportRow, claim_report_row};
+use crate::plan::recovery::report::{RecoveryChange, RecoveryReportRow};
 use crate::plan::step::RowRef;
 
 impl<'a> RecoveryDiff<'a> {
-    /// Notes that a table states the MAC address of a host.
-    pub(super) fn settle_macs(
-        &mut self,
-        location: &RowRef,
-        claim: &ClaimCreate,
-        pool: &str,
-        block: Prefix,
-    ) {
-        if location.origin.generation.is_none() && !labelled_macs(&claim.labels).is_empty() {
-            self.settled_macs
-                .insert((pool.to_owned(), block), location.at());
-        }
-    }
-
     /// Adds a claim that its file states in full to the evidence, which has the other facts already.
     pub(crate) fn record_evidence(
         &mut self,
@@ -89,7 +74,10 @@ impl<'a> RecoveryDiff<'a> {
             self.record_conflict(&claim, detail);
         }
         if !remaining.is_empty() {
-            return self.warn_of_other_name(location, &claim, pool, block);
+            return self.notes.extend(
+                self.listed
+                    .other_name_warning(location, &claim, pool, block),
+            );
         }
         let origin = &location.origin;
         let is_leasable =
@@ -103,8 +91,11 @@ impl<'a> RecoveryDiff<'a> {
         }
 
         self.complete_new_claim(location, &claim, pool, block, is_leasable);
-        self.warn_of_other_name(location, &claim, pool, block);
-        let listed = self.listed_claim(pool, block);
+        self.notes.extend(
+            self.listed
+                .other_name_warning(location, &claim, pool, block),
+        );
+        let listed = self.listed.overlapping(pool, block);
         if listed.is_some_and(|it| it.new_claim.is_some()) {
             return;
         }
@@ -121,61 +112,11 @@ impl<'a> RecoveryDiff<'a> {
         if let Some(reason) = self.allocations.unreadable_reason(pool) {
             return self.record_conflict(&claim, reason);
         }
-        claim.name = Some(self.free_name(location, block));
-        self.check_duplicate_row(location, pool, &claim, block);
-        self.mark_listed_as_new(pool, block);
-
-        self.lines
-            .push(claim_report_row(RecoveryChange::Add, &claim, String::new()));
-        self.claims.push(RecoveryClaim {
-            line: self.lines.len() - 1,
-            claim,
-            is_successor: false,
-            is_export: false,
-            is_implied: false,
-            location: location.clone(),
-        });
-    }
-
-    /// Nothing dates a published file, so it may be newer than the row that names the holder.
-    fn warn_of_other_name(
-        &mut self,
-        location: &RowRef,
-        seen: &ClaimCreate,
-        pool: &str,
-        block: Prefix,
-    ) {
-        if let Some(listed) = self.listed_claim(pool, block)
-            && let Some(name) = labelled_dns_name(&seen.labels)
-            && location.origin.authority == Authority::FixedHost
-            && listed.dns_name.as_ref() != Some(&name)
-            && listed.at != location.at()
-        {
-            self.notes.push(format!("warning: {}: {} has the DNS name {name}, which its claim {} from {} does not get; check which file is outdated before you publish", location.at(), block.first(), listed.name, listed.at));
-        }
-    }
-
-    /// Whether a row that may replace nothing is for the block of a claim that another row ends.
-    pub(crate) fn displaces_without_authority(&self, wanted: &RecoveryClaim) -> bool {
-        let is_claimed = |block: Prefix| {
-            !self
-                .inventory
-                .overlapping(&shown(wanted.claim.pool.as_ref()), block)
-                .is_empty()
-        };
-        !wanted.location.origin.names_holder() && wanted.location.cidr.parse().is_ok_and(is_claimed)
-    }
-
-    /// A DHCP client chooses its own name, so that name ends no claim.
-    fn free_name(&self, location: &RowRef, block: Prefix) -> String {
-        let mut name = location.name.clone();
-        while self.inventory.claims.contains_key(&name)
-            || self.inventory.ranges.contains_key(&name)
-            || self.names.contains_key(&name)
-        {
-            name = format!("{name}-{}", block.first());
-        }
-        name
+        claim.name = Some(self.listed.free_name(location, block));
+        self.listed
+            .check_duplicate_row(location, pool, &claim, block);
+        self.listed.mark_as_new(pool, block, self.claims.len());
+        self.add_claim(location, claim, RecoveryChange::Add, String::new());
     }
 
     /// Adds what a row knows about a host to the new claim that another row has for it.
@@ -187,8 +128,11 @@ impl<'a> RecoveryDiff<'a> {
         block: Prefix,
         is_leasable: bool,
     ) {
-        let name = self.free_name(location, block);
-        let listed = self.blocks.get_mut(&(pool.to_owned(), block.first()));
+        let name = self.listed.free_name(location, block);
+        let listed = self
+            .listed
+            .blocks
+            .get_mut(&(pool.to_owned(), block.first()));
         let Some((index, listed)) = listed
             .filter(|it| it.block == block)
             .and_then(|it| Some((it.new_claim?, it)))
@@ -224,7 +168,9 @@ impl<'a> RecoveryDiff<'a> {
             && !location.is_unnamed()
             && !is_leasable
         {
-            self.names.insert(name.clone(), (block, location.at()));
+            self.listed
+                .names
+                .insert(name.clone(), (block, location.at()));
             for known in [
                 &mut listed.name,
                 &mut new.location.name,
@@ -246,7 +192,7 @@ impl<'a> RecoveryDiff<'a> {
                 continue;
             };
             let (at, seen, recorded) = (&one.at, one.seen_macs.join(", "), macs.join(", "));
-            if let Some(table) = self.settled_macs.get(&(pool.clone(), block)) {
+            if let Some(table) = self.listed.settled_macs.get(&(pool.clone(), block)) {
                 self.notes.push(format!("warning: {at} shows the MAC address {seen} at {}; {recorded} from {table} counts", block.first()));
                 continue;
             }
@@ -287,7 +233,7 @@ impl<'a> RecoveryDiff<'a> {
         block: Prefix,
         seen: &[String],
     ) -> Option<(&str, &[String])> {
-        let listed = self.listed_claim(pool, block);
+        let listed = self.listed.overlapping(pool, block);
         let (name, held, macs) = listed
             .map(|it| (&it.name, it.block, &it.macs))
             .or_else(|| {

@@ -9,8 +9,8 @@ use ctl_core::output::shown;
 use ipam_types::prefix::Prefix;
 
 use super::RecoveryDiff;
-use crate::inventory::allocations::{BlockUse, TakenBlock};
-use crate::inventory::claims::terraform_marker;
+use crate::inventory::allocations::{Allocations, BlockUse, TakenBlock};
+use crate::inventory::claims::{Inventory, terraform_marker};
 use crate::plan::recovery::outdated::networks;
 use crate::plan::step::RowRef;
 
@@ -119,8 +119,7 @@ impl RecoveryDiff<'_> {
             None => self.allocations.unreadable_reason(pool),
         };
         if let Some(detail) = conflict {
-            self.matched_claims
-                .extend(newer.iter().map(|held| held.name.as_str()));
+            self.mark_matched(&newer);
             self.record_conflict(claim, detail);
             return false;
         }
@@ -132,41 +131,42 @@ impl RecoveryDiff<'_> {
         }
         true
     }
+}
 
-    /// Why the resource of a pool cannot be applied.
-    pub(crate) fn terraform_pool_conflict(
-        &self,
-        location: &RowRef,
-        row: &PoolCreate,
-    ) -> Option<String> {
-        let created_at = location.origin.terraform.as_ref()?.created_at;
-        let Some(known) = self.inventory.pools().get(&row.name) else {
-            let parent = shown(row.parent.as_ref());
-            let blocks = row.resolved_cidrs.iter();
-            let mut taken = blocks.flat_map(|it| self.allocations.overlapping(&parent, it.cidr.0));
-            let newer = taken.find(|it| {
-                matches!(it.used_as, BlockUse::Own | BlockUse::Foreign)
-                    && Some(it.allocated_at) > created_at
-            });
-            let conflict = newer.map(|it| {
-                format!(
-                    "the holder of {} is newer than the state; {OLDER_STATE_ADVICE}",
-                    it.block
-                )
-            });
-            return conflict.or_else(|| self.allocations.unreadable_reason(&parent));
-        };
-        let marker = terraform_marker(&known.annotations);
-        if marker.is_some()
-            && marker != terraform_marker(&row.annotations)
-            && Some(known.status.created_at) > created_at
-        {
-            return Some(format!(
-                "the pool is newer than the state; {OLDER_STATE_ADVICE}"
-            ));
-        }
-        (networks(&known.status.cidrs) != networks(&row.resolved_cidrs)).then(|| {
+/// Why the resource of a pool cannot be applied.
+pub(super) fn terraform_pool_conflict(
+    inventory: &Inventory,
+    allocations: &Allocations,
+    location: &RowRef,
+    row: &PoolCreate,
+) -> Option<String> {
+    let created_at = location.origin.terraform.as_ref()?.created_at;
+    let Some(known) = inventory.pools().get(&row.name) else {
+        let parent = shown(row.parent.as_ref());
+        let blocks = row.resolved_cidrs.iter();
+        let mut taken = blocks.flat_map(|it| allocations.overlapping(&parent, it.cidr.0));
+        let newer = taken.find(|it| {
+            matches!(it.used_as, BlockUse::Own | BlockUse::Foreign)
+                && Some(it.allocated_at) > created_at
+        });
+        let conflict = newer.map(|it| {
+            format!(
+                "the holder of {} is newer than the state; {OLDER_STATE_ADVICE}",
+                it.block
+            )
+        });
+        return conflict.or_else(|| allocations.unreadable_reason(&parent));
+    };
+    let marker = terraform_marker(&known.annotations);
+    if marker.is_some()
+        && marker != terraform_marker(&row.annotations)
+        && Some(known.status.created_at) > created_at
+    {
+        return Some(format!(
+            "the pool is newer than the state; {OLDER_STATE_ADVICE}"
+        ));
+    }
+    (networks(&known.status.cidrs) != networks(&row.resolved_cidrs)).then(|| {
             format!("the pool differs from the state in its blocks or gateways; repeat that change with ipamctl. If the pool is right, {OLDER_STATE_ADVICE}")
         })
-    }
 }

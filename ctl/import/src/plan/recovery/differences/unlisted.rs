@@ -26,6 +26,10 @@ pub(crate) struct Coverage {
     /// The pools with rows of tables, and those with resources of Terraform states.
     table_pools: BTreeSet<String>,
     state_pools: BTreeSet<String>,
+    /// The pools that an export describes.
+    pub(super) exported_pools: BTreeSet<String>,
+    /// The pools of which an export lists a claim.
+    pools_with_exported_claims: BTreeSet<String>,
     /// The workspaces of the states, each with its latest generation.
     workspaces: BTreeMap<String, u64>,
     /// The pools of the exports that cannot know what the backup lacks.
@@ -39,6 +43,32 @@ impl Coverage {
         self.table_pools.contains(pool)
             || (self.state_pools.contains(pool)
                 && self.doubts.get(pool) != Some(&ExportAge::OfOtherCluster))
+    }
+
+    /// Whether an export of claims covers the pool.
+    pub(super) fn is_exported(&self, pool: &str) -> bool {
+        self.pools_with_exported_claims.contains(pool)
+            || (self.exported_pools.contains(pool) && !self.pools_with_exported_claims.is_empty())
+    }
+
+    /// Whether a file speaks for a claim.
+    fn is_covered(&self, held: &ClaimSummary) -> bool {
+        self.is_exported(&held.pool)
+            || match workspace_of(held.marker.as_ref()) {
+                Some(workspace) => self.workspaces.contains_key(workspace),
+                None => self.table_pools.contains(&held.pool),
+            }
+    }
+
+    /// Whether the files would list an unlisted claim if it still existed. A state may be older than the claim.
+    pub(crate) fn has_ended(&self, held: &ClaimSummary) -> bool {
+        let latest = self.latest_generation(held);
+        // Beside an outdated export, the other files may list only what that lacks.
+        let is_listable = self.doubts.is_empty()
+            && self.is_covered(held)
+            && latest.is_none_or(|it| held.generation <= it);
+        (held.is_reservation || self.has_holders(&held.pool))
+            && (self.is_exported(&held.pool) || is_listable)
     }
 
     fn add_row(&mut self, origin: &Origin, claim: &ClaimCreate, pool: &str) {
@@ -83,7 +113,9 @@ impl<'a> RecoveryDiff<'a> {
             && origin.terraform.is_none()
             && claim.target != Some(ClaimTarget::ScopeRange)
         {
-            self.pools_with_exported_claims.insert(pool.to_owned());
+            self.coverage
+                .pools_with_exported_claims
+                .insert(pool.to_owned());
         }
     }
 
@@ -94,7 +126,7 @@ impl<'a> RecoveryDiff<'a> {
             Vec::new(),
         );
         for held in self.unlisted_claims() {
-            let change = if may_release && self.has_ended(held) {
+            let change = if may_release && self.coverage.has_ended(held) {
                 released.push(held);
                 RecoveryChange::Release
             } else {
@@ -119,7 +151,7 @@ impl<'a> RecoveryDiff<'a> {
             .collect();
         let mut reclaims = Vec::new();
         for (name, pool) in self.inventory.pools() {
-            let is_exported = self.is_exported(name);
+            let is_exported = self.coverage.is_exported(name);
             for taken in current
                 .in_pool(name)
                 .filter(|it| is_exported && it.used_as == BlockUse::Released)
@@ -150,32 +182,12 @@ impl<'a> RecoveryDiff<'a> {
         reclaims
     }
 
-    /// Whether a file speaks for a claim.
-    fn is_covered(&self, held: &ClaimSummary) -> bool {
-        self.is_exported(&held.pool)
-            || match workspace_of(held.marker.as_ref()) {
-                Some(workspace) => self.coverage.workspaces.contains_key(workspace),
-                None => self.coverage.table_pools.contains(&held.pool),
-            }
-    }
-
-    /// Whether the files would list an unlisted claim if it still existed. A state may be older than the claim.
-    pub(crate) fn has_ended(&self, held: &ClaimSummary) -> bool {
-        let latest = self.coverage.latest_generation(held);
-        // Beside an outdated export, the other files may list only what that lacks.
-        let is_listable = self.coverage.doubts.is_empty()
-            && self.is_covered(held)
-            && latest.is_none_or(|it| held.generation <= it);
-        (held.is_reservation || self.coverage.has_holders(&held.pool))
-            && (self.is_exported(&held.pool) || is_listable)
-    }
-
     /// The pools that Terraform uses, and in which no file speaks for some client, each with a claim of that client. It may have
     /// made more claims since the backup.
     pub(crate) fn pools_with_other_clients(&self) -> BTreeMap<&'a str, &'a ClaimSummary> {
         let of_others = self.unlisted_claims().into_iter().filter(|held| {
             held.host.is_none()
-                && !self.is_covered(held)
+                && !self.coverage.is_covered(held)
                 && (held.marker.is_some() || self.coverage.state_pools.contains(&held.pool))
         });
         of_others.map(|held| (held.pool.as_str(), held)).collect()
@@ -186,7 +198,10 @@ impl<'a> RecoveryDiff<'a> {
     pub(crate) fn unlisted_claims(&self) -> Vec<&'a ClaimSummary> {
         let is_unlisted = |held: &&ClaimSummary| match (held.is_reservation, held.placement) {
             (true, _) => self.is_replaced_by_range(held),
-            (false, Placement::Router) => self.pools_with_exported_claims.contains(&held.pool),
+            (false, Placement::Router) => self
+                .coverage
+                .pools_with_exported_claims
+                .contains(&held.pool),
             (false, _) => self.pools_with_claims.contains(&held.pool),
         };
         self.unmatched_claims().filter(is_unlisted).collect()
@@ -197,7 +212,7 @@ impl<'a> RecoveryDiff<'a> {
         let row = Name::new(&held.pool)
             .ok()
             .and_then(|pool| self.exact_pools.get(&pool));
-        !self.pools_with_exported_claims.is_empty()
+        !self.coverage.pools_with_exported_claims.is_empty()
             && row
                 .into_iter()
                 .flat_map(leased_ranges)
@@ -207,7 +222,9 @@ impl<'a> RecoveryDiff<'a> {
     /// The backup's reservations that an export lacks, and that stay.
     pub(crate) fn kept_reservations(&self) -> impl Iterator<Item = &ClaimSummary> {
         self.unmatched_claims().filter(move |held| {
-            held.is_reservation && self.is_exported(&held.pool) && !self.is_replaced_by_range(held)
+            held.is_reservation
+                && self.coverage.is_exported(&held.pool)
+                && !self.is_replaced_by_range(held)
         })
     }
 
@@ -215,12 +232,6 @@ impl<'a> RecoveryDiff<'a> {
         let claims = self.inventory.claims.values();
         claims
             .filter(|held| held.is_from_backup && !self.matched_claims.contains(held.name.as_str()))
-    }
-
-    /// Whether an export of claims covers the pool.
-    pub(crate) fn is_exported(&self, pool: &str) -> bool {
-        self.pools_with_exported_claims.contains(pool)
-            || (self.exported_pools.contains(pool) && !self.pools_with_exported_claims.is_empty())
     }
 }
 

@@ -39,8 +39,8 @@ impl RecoveryDiff<'_> {
                 continue;
             };
             let fields = patch.keys().cloned().collect::<Vec<_>>().join(" and ");
-            let is_exact =
-                self.exported_pools.contains(&row.name) || self.terraform_pools.contains(&row.name);
+            let is_exact = self.coverage.exported_pools.contains(&row.name)
+                || self.terraform_pools.contains(&row.name);
             if is_exact || !known.is_closed() {
                 let reason = if is_exact {
                     "its export or state counts"

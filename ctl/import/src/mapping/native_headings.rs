@@ -135,6 +135,7 @@ pub(crate) fn api_fields(headings: &[String], stated: &[Option<&str>]) -> Vec<Op
             .enumerate()
             .map(|(at, heading)| match stated.get(at).copied().flatten() {
                 Some(field) => is_api_field(field, headings).then_some(field),
+                None if heading.starts_with("label:") => Some(heading.as_str()),
                 None => match_native_column(heading, &known),
             });
     fields.map(|it| it.map(str::to_owned)).collect()

@@ -12,6 +12,7 @@ mod exit_codes;
 mod host_labels;
 mod import_cases;
 mod import_columns;
+mod import_dropped_cells;
 mod import_export;
 mod import_networks;
 mod import_plan;

@@ -119,6 +119,7 @@ impl TableCheck<'_> {
     ) -> Result<Vec<Fact>, CliError> {
         let (assignment, only_reads) = (self.assignment, self.task == Task::Compare);
         let (mut stops, mut mentions) = (resolve::unreadable_row_messages(assignment), Vec::new());
+        stops.extend(resolve::unread_octet_messages(assignment));
         if !only_reads {
             stops.extend(resolve::leasable_address_messages(assignment, self.pools));
         }

@@ -159,21 +159,35 @@ impl ClassifiedColumns {
         }
     }
 
-    /// Numbers under an unknown heading are prefix lengths if each makes a network of its row's address.
+    /// Finds a column of prefix lengths under an unknown heading: its numbers make networks of their rows' addresses. A few odd
+    /// cells do not disqualify the column, because every network would then be imported as a host. They stop the import later.
     fn find_column_of_lengths(&mut self, rows: &[Vec<&str>]) {
         use ColumnMeaning::{Address, Mask, Network, Other, Unknown};
         let addresses: Vec<usize> = self.indexes_with(&[Address, Network, Other]).collect();
         let are_lengths = |lengths: &usize| {
-            let is_network = |row: &Vec<&str>, at: usize| {
-                let [address, length] = [at, *lengths].map(|at| *row.get(at).unwrap_or(&""));
-                let items = address::parse_address_cell(address, length).unwrap_or_default();
-                !address.contains('/')
-                    && matches!(items[..], [AddressItem::Network(it)] if it.length() >= 8)
-            };
-            rows.len() > 2
-                && addresses
-                    .iter()
-                    .any(|at| rows.iter().all(|row| is_network(row, *at)))
+            addresses.iter().any(|&at| {
+                let items = rows.iter().map(|row| {
+                    let [address, length] = [at, *lengths].map(|at| *row.get(at).unwrap_or(&""));
+                    address::parse_address_cell(address, length)
+                        .ok()
+                        .filter(|_| !address.contains('/'))
+                });
+                let (mut sizes, mut has_host) = (Vec::new(), false);
+                for items in items.flatten() {
+                    match items[..] {
+                        [AddressItem::Network(it)] if it.length() >= 8 => {
+                            sizes.push(it.family().bits() - it.length());
+                        }
+                        [AddressItem::Host(_, Some(_))] => has_host = true,
+                        _ => {}
+                    }
+                }
+                // In a list of hosts in VLAN 30, every fourth address looks like a /30.
+                let may_be_chance = has_host && sizes.iter().all(|bits| *bits < 4);
+                rows.len() > 2
+                    && rows.len() - sizes.len() <= (rows.len() / 4).max(1)
+                    && !may_be_chance
+            })
         };
         let found = self.indexes_with(&[Unknown]).find(are_lengths);
         if let Some(at) = found.filter(|_| !self.has_column_meaning(&Mask)) {

@@ -349,11 +349,14 @@ impl ClassifiedColumn {
         }
         let is_for_addresses = self.is_primary_by_heading();
         let has_addresses = content.is_majority(content.addresses);
-        let has_lengths = content.is_majority(content.lengths);
+        let (has_lengths, has_masks) = (
+            content.is_mostly(content.lengths),
+            content.is_mostly(content.masks),
+        );
         let has_octets = content.is_majority(content.numbers + content.octet_ranges);
         let meaning = match &self.meaning {
-            ColumnMeaning::Unknown if content.is_majority(content.masks) => ColumnMeaning::Mask,
-            _ if is_for_addresses && content.is_majority(content.masks) => ColumnMeaning::Mask,
+            ColumnMeaning::Unknown if has_masks => ColumnMeaning::Mask,
+            _ if is_for_addresses && has_masks => ColumnMeaning::Mask,
             ColumnMeaning::Network if has_lengths => ColumnMeaning::Mask,
             ColumnMeaning::Address if has_lengths && normalize_heading(heading) == "cidr" => {
                 ColumnMeaning::Mask

@@ -159,6 +159,11 @@ impl ColumnStatistics {
         count * 2 > self.cells
     }
 
+    /// Whether `count` cells are the majority, or one of two cells of which the other is no address.
+    pub(crate) fn is_mostly(&self, count: usize) -> bool {
+        self.is_majority(count) || (count, self.cells, self.addresses) == (1, 2, 0)
+    }
+
     pub(crate) fn has_only_networks(&self) -> bool {
         self.networks > 0 && self.bare_hosts + self.masked_hosts + self.ranges == 0
     }

@@ -93,6 +93,14 @@ impl ClassifiedTable {
         self.column_setting(column, &kept.map_or("ignore".to_owned(), Field::to_string))
     }
 
+    /// A clause that tells the user how to rewrite the cells of a column, if the table has a mapping.
+    pub(super) fn replacing_advice(&self, column: usize) -> Option<String> {
+        let at = self.mapping.place(self.mapped_column(column)?.line)?;
+        Some(format!(
+            ", or rewrite such cells with replace = {{ \"OLD\" = \"NEW\" }} ({at})"
+        ))
+    }
+
     /// The advice for a fault that the rows in these lines share.
     pub(super) fn fault_advice(&self, fault: &RowFault, lines: &[u64]) -> String {
         let (skip, at) = (
@@ -129,12 +137,7 @@ impl ClassifiedTable {
                 self.column_setting(at, "cidr")
             ),
             FaultKind::Other => {
-                let line = fault
-                    .column
-                    .and_then(|it| self.mapping.place(self.mapped_column(it)?.line));
-                let replace = line.map(|at| {
-                    format!(", or rewrite such cells with replace = {{ \"OLD\" = \"NEW\" }} ({at})")
-                });
+                let replace = fault.column.and_then(|at| self.replacing_advice(at));
                 // Do not advise ignoring the column of the rows' own addresses, because that would drop every row.
                 let ignore = fault
                     .column

@@ -239,11 +239,10 @@ fn read_primary_addresses(
                 .and_then(|count| range_from_count(item, count))
                 .unwrap_or(item);
             let source = cells.column(column);
-            if matches!(item, AddressItem::Host(_, None))
-                && around.is_none()
-                && !source.is_literal
-                && source.content.has_networks_without_length()
-            {
+            let lacks_length = (matches!(item, AddressItem::Host(_, None))
+                && source.content.has_networks_without_length())
+                || source.networks_without_mask.contains(&item.span());
+            if lacks_length && around.is_none() && !source.is_literal {
                 return Err(RowFault::without_length(column, cell));
             }
             let part = item_to_row_span(item, column, source);
@@ -434,9 +433,14 @@ fn read_reserved_ranges(
     let mut found = Vec::new();
     for (column, cell) in cells.with_meaning(&ColumnMeaning::Reserved) {
         let completed = address::complete_partial_address(cell, around);
-        let cell = &*completed;
-        let items = if cells.column(column).is_literal && cells.column(column).usage != Usage::Dhcp
+        let (cell, source) = (&*completed, cells.column(column));
+        let items = if source.usage == Usage::Dhcp
+            && address::scan_for_addresses(cell).items.is_empty()
         {
+            // Last octets among words, as in `leased (.80 - .180)`, are unambiguous only in a /24 or smaller network.
+            let near = around.filter(|it| it.length() >= 24).map(Prefix::first);
+            cells.parse_addresses(column, &address::expand_octet_shorthand(cell, near), false)?
+        } else if source.is_literal && source.usage != Usage::Dhcp {
             let near = parts.first().map(|own| own.span.first);
             address::scan_for_addresses(&address::expand_octet_shorthand(cell, near)).items
         } else {

@@ -10,7 +10,7 @@ use crate::mapping::column_statistics::ColumnStatistics;
 use crate::mapping::field::{ColumnMeaning, Field, Usage};
 use crate::mapping::vocabulary::known_heading_meaning;
 use crate::mapping::{ColumnMapping, TableFormat, TableMapping};
-use crate::text::address::AddressItem;
+use crate::text::address::{AddressItem, AddressSpan};
 use crate::text::words::label_key;
 
 #[derive(Debug, Default)]
@@ -27,6 +27,8 @@ pub(super) struct TableColumn {
     /// The networks in the column, if it has networks and also hosts with masks, but no more hosts than networks. Otherwise the set
     /// is empty. A host outside these networks is probably a mistyped network.
     pub(super) networks: HashSet<Prefix>,
+    /// The addresses that look like the column's other networks, but have no mask in the column of masks.
+    pub(super) networks_without_mask: HashSet<AddressSpan>,
 }
 
 #[derive(Debug, Default)]

@@ -8,6 +8,7 @@ use super::assignment::Assignment;
 use super::bounds::shows_only_bounds;
 use super::entries::EntryDisposition;
 use super::leasable::leasable_parts;
+use super::range_cells::range_columns;
 use super::row_addresses::{AddressRole, RowSkipReason};
 use super::table::ClassifiedTable;
 use crate::facts::findings::Findings;
@@ -55,6 +56,14 @@ impl AddressesLeftFree {
         ))
     }
 
+    fn add(&mut self, line: SourceLine, space: &Name, span: AddressSpan) {
+        if self.examples.len() < EXAMPLE_ADDRESSES_MAX {
+            self.examples.push((line, space.clone(), span));
+        } else {
+            self.omitted_count += 1;
+        }
+    }
+
     /// Whether the examples are all the addresses of the finding.
     pub(crate) fn examples_are_exhaustive(&self) -> bool {
         self.omitted_count == 0
@@ -99,6 +108,7 @@ pub(crate) fn find_addresses_left_free(
     let entries = &assignment.entries;
     let mut findings = BTreeMap::new();
     for (number, table) in entries.tables.all.iter().enumerate() {
+        let ranges = range_columns(table);
         for row in 0..table.grid.len() {
             let unused = entries.skipped_rows.get(&table.row_number(row));
             if table.native.is_none()
@@ -109,6 +119,9 @@ pub(crate) fn find_addresses_left_free(
             {
                 continue;
             }
+            let space =
+                &entries.tables.spaces[entries.tables.space_index_of_row(table, row) as usize];
+            let mut stopped = Vec::new();
             let cells = table.grid.cells(row).into_iter().enumerate();
             for (column, cell) in
                 cells.filter(|(column, _)| may_leave_addresses_free(table, *column))
@@ -121,16 +134,21 @@ pub(crate) fn find_addresses_left_free(
                         let is_alone = own.all(|it| it.column as usize == column);
                         new_left_free_finding(table, row, column, stops, is_alone)
                     });
-                    if finding.examples.len() < EXAMPLE_ADDRESSES_MAX {
-                        let space = entries.tables.spaces
-                            [entries.tables.space_index_of_row(table, row) as usize]
-                            .clone();
-                        finding
-                            .examples
-                            .push((table.grid.location(row), space, span));
-                    } else {
-                        finding.omitted_count += 1;
-                    }
+                    finding.add(table.grid.location(row), space, span);
+                    stopped.extend(stops.then_some(column));
+                }
+            }
+            for column in ranges.iter().filter(|it| !stopped.contains(&it.index)) {
+                let cells = table.cells(row);
+                if let Some(span) = column.range_left_free(assignment, &cells, pools) {
+                    let finding =
+                        findings
+                            .entry((number, column.index, true))
+                            .or_insert_with(|| AddressesLeftFree {
+                                advice: column.advice(&cells),
+                                ..new_left_free_finding(table, row, column.index, true, false)
+                            });
+                    finding.add(table.grid.location(row), space, span);
                 }
             }
         }

@@ -14,7 +14,8 @@
 //! 2. Every address that is in a cell and in a pool becomes a claim, a gateway or a reservation, unless its row is skipped as
 //!    unused or the cell only refers to the address. Otherwise [`coverage`] stops the import. [`accounting`] stops it for an
 //!    address that no row has received, even outside the pools, and [`leasable`] for one that a DHCP server could lease.
-//! 3. Every address goes to one row. A range is claimed around the hosts in it.
+//! 3. A cell that could be a range yields the whole range, or stops the import; see [`range_cells`].
+//! 4. Every address goes to one row. A range is claimed around the hosts in it.
 
 mod accounting;
 mod advice;
@@ -37,8 +38,10 @@ mod native_tables;
 mod network_cells;
 mod network_facts;
 mod networks;
+mod octet_rows;
 mod pairs;
 mod plan_check;
+mod range_cells;
 mod read_entries;
 mod remarks;
 mod row_addresses;
@@ -57,6 +60,7 @@ pub(crate) use self::coverage::{
 };
 pub(crate) use self::leasable::leasable_address_messages;
 pub(crate) use self::networks::find_networks;
+pub(crate) use self::octet_rows::unread_octet_messages;
 pub(crate) use self::plan_check::check_plan;
 pub(crate) use self::read_entries::{complete_octets_from_pool, read_entries};
 pub(crate) use self::remarks::{column_remarks, row_remarks};

@@ -3,17 +3,56 @@
 use std::collections::HashSet;
 
 use ctl_core::output::joined;
-use ipam_types::prefix::Prefix;
+use ipam_types::prefix::{Prefix, address_number};
 
 use super::columns::TableColumn;
-use super::row_addresses::{AddressRole, RowAddressSpan, push_unique_span};
+use super::row_addresses::{
+    AddressRole, IMPLIED_PREFIX_LENGTH_MIN, RowAddressSpan, push_unique_span,
+};
 use super::table::{ClassifiedTable, FaultKind, RowCells, RowFault};
+use crate::inventory::pools::enclosing_blocks;
 use crate::mapping::TableFormat;
 use crate::mapping::field::{ColumnMeaning, Usage};
-use crate::text::address::AddressItem;
+use crate::text::address::{AddressItem, AddressSpan};
 use crate::text::words::word_list_contains;
 
 impl ClassifiedTable {
+    /// Computes [`TableColumn::networks_without_mask`] for a column. An address counts if it could begin a network as small as
+    /// the column's smallest, and is not an ordinary host of another one.
+    pub(super) fn networks_without_mask(&self, at: usize) -> HashSet<AddressSpan> {
+        if *self.columns.meaning(at) != ColumnMeaning::Address
+            || !self.columns.has_column_meaning(&ColumnMeaning::Mask)
+            || !self.is_hand_written()
+        {
+            return HashSet::new();
+        }
+        let (mut networks, mut bare) = (HashSet::new(), Vec::new());
+        for cells in (0..self.grid.len()).map(|row| self.cells(row)) {
+            match cells.parse_addresses(at, cells.at(at), true).as_deref() {
+                Ok(&[AddressItem::Network(block)]) => drop(networks.insert(block)),
+                Ok(&[AddressItem::Host(host, subnet)])
+                    if subnet.is_none_or(|it| it.length() < IMPLIED_PREFIX_LENGTH_MIN) =>
+                {
+                    bare.push(host);
+                }
+                _ => {}
+            }
+        }
+        // Two host bits at least, or every other address could begin a network.
+        let host_bits = networks
+            .iter()
+            .map(|it| u32::from(it.family().bits() - it.length()).max(2))
+            .min();
+        let is_of_networks = networks.len() >= bare.len();
+        bare.retain(|host| {
+            let zeros = address_number(*host).trailing_zeros();
+            let is_in_network =
+                enclosing_blocks(Prefix::single(*host)).any(|it| networks.contains(&it));
+            is_of_networks && (zeros >= 8 || (Some(zeros) >= host_bits && !is_in_network))
+        });
+        bare.into_iter().map(AddressSpan::single).collect()
+    }
+
     /// Computes [`TableColumn::networks`] for a column.
     pub(super) fn prevailing_networks(&self, at: usize) -> HashSet<Prefix> {
         let (column, mut networks, mut hosts) = (&self.columns.columns[at], HashSet::new(), 0);

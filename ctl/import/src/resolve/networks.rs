@@ -8,7 +8,7 @@ use ipam_types::prefix::Prefix;
 use super::entries::Entries;
 use super::names::block_names;
 use super::network_facts::{MergedFacts, merge_network_facts};
-use super::row_addresses::AddressRole;
+use super::row_addresses::{AddressRole, IMPLIED_PREFIX_LENGTH_MIN};
 use super::row_spaces::names_space;
 use crate::facts::details::Details;
 use crate::facts::origin::{Authority, Origin};
@@ -17,9 +17,6 @@ use crate::inventory::pools::{ImportPoolIndex, PoolFact, enclosing_blocks};
 use crate::mapping::field::ColumnMeaning;
 use crate::text::address;
 use crate::text::sanitize_names::sanitize_name;
-
-/// The shortest mask of a host that implies a subnet. A shorter mask, such as /0, is a placeholder.
-pub(super) const IMPLIED_PREFIX_LENGTH_MIN: u8 = 8;
 
 /// The networks of the files, by space and block.
 type ImportedNetworks = BTreeMap<(u32, Prefix), ImportedNetwork>;

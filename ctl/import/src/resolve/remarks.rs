@@ -1,6 +1,6 @@
 //! Reports the columns that were guessed, or are not imported, and the rows that may mean something else.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use super::assignment::Assignment;
 use super::entries::{AddressEntry, Entries, EntryDisposition};
@@ -9,10 +9,14 @@ use super::table::ClassifiedTable;
 use super::tables::ImportTables;
 use crate::facts::findings::Findings;
 use crate::grid::TableSource;
-use crate::inventory::pools::ImportPoolIndex;
+use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
 use crate::mapping::InUse;
 use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::read::native_format;
+use crate::text::words::heading_has_any_word;
+
+/// Words in the heading of a column that may name a routing domain.
+const ROUTING_DOMAIN_WORDS: &str = "vpc vnet vcn vrf virtualnetwork";
 
 /// The note for a file of leases. The DHCP server goes on renewing the leases, so a claim that ended with its lease would free an
 /// address in use.
@@ -41,7 +45,10 @@ pub(crate) fn row_remarks(assignment: &Assignment, pools: &ImportPoolIndex) -> V
             );
         }
     }
-    found.into_messages()
+    let warnings = nested_domain_messages(entries)
+        .into_iter()
+        .map(|it| format!("warning: {it}"));
+    warnings.chain(found.into_messages()).collect()
 }
 
 fn host_remark(
@@ -84,19 +91,64 @@ fn host_remark(
         return (hosts.count() > 1)
             .then(|| (reason.text(), format!("gets no claim: {}", reason.text())));
     }
-    let may_be_unused = table.in_use != InUse::Holder
-        && table.is_hand_written()
-        && table.columns.has_column_meaning(&ColumnMeaning::Name)
-        && table.row_name(row).is_empty();
-    may_be_unused.then(|| {
-        (
+    if !table.is_hand_written()
+        || !table.columns.has_column_meaning(&ColumnMeaning::Name)
+        || !table.row_name(row).is_empty()
+    {
+        return None;
+    }
+    if table.in_use != InUse::Holder {
+        let setting = table.table_setting("in-use = \"holder\"");
+        return Some((
             "in-use",
             format!(
-                "is claimed although it has no name; to leave such addresses free, use {}",
-                table.table_setting("in-use = \"holder\"")
+                "is claimed although it has no name; to leave such addresses free, use {setting}"
             ),
-        )
-    })
+        ));
+    }
+    let above = row
+        .checked_sub(1)
+        .map(|it| table.row_name(it))
+        .filter(|it| !it.is_empty());
+    let device = above.map_or("the device above".to_owned(), |it| format!("{it:?}"));
+    (row > 0).then(|| ("name", format!("has no name, so its claim is named after the address; if the row belongs to {device}, repeat that name")))
+}
+
+/// Warns of each network that would become a child of a network in another VPC or VRF, as a column of their rows shows.
+fn nested_domain_messages(entries: &Entries) -> Vec<String> {
+    let (mut networks, mut found) = (HashMap::new(), Findings::new());
+    let domains = entries
+        .all
+        .iter()
+        .filter(|it| it.role == AddressRole::Network)
+        .filter_map(|entry| {
+            let cells = entries.tables.cells_of(entry.row);
+            let (at, name) = cells.non_empty().find(|(at, cell)| {
+                let column = cells.column(*at);
+                let is_link = column.heading == "network" && cell.contains("/networks/");
+                column.meaning != ColumnMeaning::Space
+                    && column.content.addresses == 0
+                    && (is_link || heading_has_any_word(&column.heading, ROUTING_DOMAIN_WORDS))
+            })?;
+            Some((entry, at, (&cells.column(at).key, name)))
+        });
+    let domains: Vec<_> = domains.collect();
+    for (entry, _, domain) in &domains {
+        networks
+            .entry((entry.space, entry.block()))
+            .or_insert(*domain);
+    }
+    for (entry, at, (key, name)) in domains {
+        let mut parents = enclosing_blocks(entry.block()).skip(1);
+        let parent = parents.find_map(|it| Some((it, *networks.get(&(entry.space, it))?)));
+        if let Some((parent, (_, other))) = parent.filter(|(_, it)| it.0 == key && it.1 != name) {
+            found.add(entries.tables.table_index(entry.row), entries.tables.location(entry.row), || {
+                let setting = entries.tables.table_of(entry.row).column_setting(at, "space");
+                format!("{} of {name} becomes a child of {parent} of {other}; if these are separate routing domains, use {setting}", entry.span)
+            });
+        }
+    }
+    found.into_messages()
 }
 
 fn block_remark(

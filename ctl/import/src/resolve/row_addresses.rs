@@ -9,6 +9,9 @@ use crate::facts::skip_reason::SkipReason;
 use crate::mapping::field::ColumnMeaning;
 use crate::text::address::AddressSpan;
 
+/// The shortest mask of a host that implies a subnet. A shorter mask, such as /0, is a placeholder.
+pub(super) const IMPLIED_PREFIX_LENGTH_MIN: u8 = 8;
+
 /// The role of addresses in a row. If several rows have an address, the earliest variant gets it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum AddressRole {

@@ -274,6 +274,7 @@ impl ClassifiedTable {
             });
         for at in 0..table.columns.columns.len() {
             table.columns.columns[at].networks = table.prevailing_networks(at);
+            table.columns.columns[at].networks_without_mask = table.networks_without_mask(at);
         }
         table.unknown_labels = table.find_unknown_labels();
         Ok(table)

@@ -41,8 +41,17 @@ impl OfflinePlan {
         Ok(Self::with_mapping(path, None)?.0)
     }
 
-    /// The same with the text of a mapping. Without one, it also returns the guessed mapping.
+    /// Reads a file with the text of a mapping. If there is no mapping, the second result is the guessed one.
     pub fn with_mapping(path: &Path, mapping: Option<&str>) -> Result<(Self, String), CliError> {
+        Self::with_layout(path, mapping, Vec::new())
+    }
+
+    /// Plans the import with a mapping, or with the headings and fields of `--column`.
+    fn with_layout(
+        path: &Path,
+        mapping: Option<&str>,
+        columns: Vec<(String, String)>,
+    ) -> Result<(Self, String), CliError> {
         let stated = mapping.map(|it| parse_mapping("mapping", it)).transpose()?;
         // With a pool for all claims, the hosts outside the file's networks are planned too.
         let any_pool = PoolRef {
@@ -56,6 +65,7 @@ impl OfflinePlan {
         let PlanOptions { tenant, space, .. } = &options;
         let reading = ReadOptions {
             text: FreeTextMode::Fallback,
+            columns,
             mapping: stated.map(|it| [(path.to_owned(), it)].into()),
             ..ReadOptions::new(tenant.clone())
         };
@@ -81,6 +91,7 @@ impl OfflinePlan {
         );
         let stops = [
             resolve::unreadable_row_messages(&assignment),
+            resolve::unread_octet_messages(&assignment),
             resolve::leasable_address_messages(&assignment, &pools),
             resolve::account_for_addresses(&assignment, &file.scanned, &pools, true).fatal_errors,
             resolve::check_plan(&assignment, &pools, &mut notes),
@@ -157,6 +168,8 @@ impl OfflinePlan {
     }
 }
 
+#[cfg(test)]
+mod decoration_tests;
 #[cfg(test)]
 mod mapping_tests;
 #[cfg(test)]

@@ -1,0 +1,204 @@
+//! The rule for ranges: in a column that is read or headed as a range, a cell with two numbers that could be the ends of a range
+//! yields the whole range, or stops the import.
+//!
+//! The rule does not depend on how the column got its field. Only a column that the user has excluded is exempt.
+
+use ipam_types::prefix::Prefix;
+
+use super::assignment::Assignment;
+use super::bounds::shows_only_bounds;
+use super::columns::TableColumn;
+use super::row_addresses::AddressRole;
+use super::table::{ClassifiedTable, RowCells};
+use crate::grid::TableSource;
+use crate::inventory::pools::ImportPoolIndex;
+use crate::mapping::field::{ColumnMeaning, Usage};
+use crate::mapping::vocabulary::{
+    QUANTITY_HEADING_WORDS, RESERVED_RANGE_KEYWORDS, guess_heading_meaning,
+};
+use crate::text::address::{AddressSpan, is_mac, possible_ranges};
+use crate::text::status_words::{is_date_or_time, says_only_dynamic};
+use crate::text::words::heading_has_any_word;
+
+/// Words in a heading that say that each cell is a range, and not a list of addresses.
+const RANGE_HEADING_WORDS: &str = "range bereich plage rango pool pools scope";
+
+/// A column to which the rule applies.
+#[derive(Debug)]
+pub(super) struct RangeColumn {
+    pub(super) index: usize,
+    /// The column with the last address, if this column has only the first.
+    last: Option<usize>,
+    /// Whether two addresses in a list may be the ends of a range, too. Under `Reserved` they are two addresses.
+    expects_range: bool,
+}
+
+/// The columns of a table that are read or headed as a range.
+pub(super) fn range_columns(table: &ClassifiedTable) -> Vec<RangeColumn> {
+    if matches!(
+        table.grid.origin,
+        TableSource::Title | TableSource::FreeText
+    ) {
+        return Vec::new();
+    }
+    let columns = &table.columns.columns;
+    let mut indexes = table.columns.order.clone();
+    indexes.retain(|at| !table.is_native_column(*at) && is_range_column(&columns[*at]));
+    let is_end = |at: usize, end: ColumnMeaning| {
+        indexes.contains(&at) && guess_heading_meaning(&columns[at].heading) == end
+    };
+    let found = indexes.iter().map(|&index| {
+        let TableColumn {
+            heading,
+            usage,
+            is_literal,
+            ..
+        } = &columns[index];
+        let mapped = table
+            .columns
+            .pairs
+            .iter()
+            .find(|it| it.0 == index)
+            .map(|it| it.1);
+        // `DHCP start` and `DHCP end` belong together even if their cells kept the guess from seeing that.
+        let is_headed =
+            is_end(index, ColumnMeaning::First) && is_end(index + 1, ColumnMeaning::Last);
+        RangeColumn {
+            index,
+            last: mapped.or(is_headed.then_some(index + 1)),
+            expects_range: *usage == Usage::Dhcp
+                || (*usage == Usage::Plain && *is_literal)
+                || says_only_dynamic(heading)
+                || heading_has_any_word(heading, RANGE_HEADING_WORDS),
+        }
+    });
+    found.collect()
+}
+
+fn is_range_column(column: &TableColumn) -> bool {
+    use ColumnMeaning::{
+        Address, Description, First, Gateway, Ignored, Label, Last, Name, Network, Other,
+        Reference, Reserved, Unknown,
+    };
+    let has_any = |words| heading_has_any_word(&column.heading, words);
+    let is_headed = || {
+        (has_any(RANGE_HEADING_WORDS) || has_any(RESERVED_RANGE_KEYWORDS))
+            && !has_any(QUANTITY_HEADING_WORDS)
+            && !matches!(guess_heading_meaning(&column.heading), Reference | Gateway)
+    };
+    match column.meaning {
+        Reserved | First | Last => true,
+        Address | Network | Other | Unknown => is_headed(),
+        // With `ignore`, or with `literal` on a column of text, the user has said that the addresses stay free.
+        Ignored | Name | Description | Label(_) => {
+            !column.is_literal && column.usage != Usage::Unchecked && is_headed()
+        }
+        _ => false,
+    }
+}
+
+impl RangeColumn {
+    /// The text of a row's range. The two cells of a pair are joined with a dash.
+    fn text(&self, cells: &RowCells<'_>) -> String {
+        match (
+            cells.at(self.index),
+            self.last.map_or("", |at| cells.at(at)),
+        ) {
+            (first, "") => first.to_owned(),
+            (first, last) => format!("{first} - {last}"),
+        }
+    }
+
+    /// The advice for a row whose cell could be a range, and was not read as one.
+    pub(super) fn advice(&self, cells: &RowCells<'_>) -> String {
+        let (table, column) = (cells.table, cells.column(self.index));
+        let is_own = matches!(
+            column.meaning,
+            ColumnMeaning::Address | ColumnMeaning::Network
+        ) || (column.meaning == ColumnMeaning::First && column.usage == Usage::Own);
+        let is_read = is_own
+            || matches!(
+                column.meaning,
+                ColumnMeaning::Reserved | ColumnMeaning::First | ColumnMeaning::Last
+            );
+        let is_dhcp = says_only_dynamic(&column.heading);
+        let kind = if is_dhcp { "dhcp" } else { "reserved" };
+        let field = match self.last {
+            _ if is_read => String::new(),
+            None => format!(
+                ". To import the column, use {}",
+                table.column_setting(self.index, if is_dhcp { "dhcp-range" } else { kind })
+            ),
+            Some(last) => format!(
+                ". To import the columns, use {} and {}",
+                table.column_setting(self.index, &format!("{kind}-first")),
+                table.column_setting(last, &format!("{kind}-last"))
+            ),
+        };
+        // Ignoring the column of the rows' own addresses would drop every row.
+        let ignore = (!is_own).then(|| {
+            format!(
+                ". If it has no addresses in use, use {}",
+                table.setting_without_addresses(self.index)
+            )
+        });
+        format!(
+            "{:?} may mean that range. Write a range as FIRST-LAST and a single address as ADDRESS/32{}{field}{}",
+            self.text(cells),
+            table.replacing_advice(self.index).unwrap_or_default(),
+            ignore.unwrap_or_default()
+        )
+    }
+
+    /// A range that the row's cell could mean, if some of its addresses would stay free in a pool.
+    pub(super) fn range_left_free(
+        &self,
+        assignment: &Assignment,
+        cells: &RowCells<'_>,
+        pools: &ImportPoolIndex,
+    ) -> Option<AddressSpan> {
+        let (entries, row) = (&assignment.entries, cells.table.row_number(cells.row));
+        let own = entries.of_row(row);
+        // Last octets belong to the row's IPv4 network, even if an IPv6 network comes first.
+        let near = own
+            .iter()
+            .find(|it| it.span.first.is_ipv4())
+            .or(entries.nearest_entry(row))?;
+        let text = self.text(cells);
+        let words = text.split(' ').filter(|word| {
+            let word = word.trim_matches([',', ';', '(', ')']);
+            !is_date_or_time(word) && !is_mac(word)
+        });
+        let text = words.collect::<Vec<_>>().join(" ");
+        let space = entries.tables.space_index_of_row(cells.table, cells.row);
+        let name = &entries.tables.spaces[space as usize];
+        let says_in_use =
+            heading_has_any_word(&cells.column(self.index).heading, RESERVED_RANGE_KEYWORDS);
+        let is_read = |span: AddressSpan| {
+            own.iter().any(|entry| {
+                let network = entry
+                    .stated_subnet()
+                    .or((entry.role == AddressRole::Network).then(|| entry.block()));
+                (entry.column as usize == self.index && span.without([entry.span]).is_empty())
+                    || network.is_some_and(|it| {
+                        !says_in_use && shows_only_bounds(cells, self.index, span, it)
+                    })
+            })
+        };
+        let is_free = |block: Prefix| match pools.pool_for_block(name, block) {
+            Some((_, pool)) => {
+                !block.is_single() || pool.reservation_reason(block.first()).is_none()
+            }
+            None => pools.pools_within(name, block).next().is_some(),
+        };
+        let mut ranges = possible_ranges(&text, near.span.first, self.expects_range).into_iter();
+        ranges.find(|span| {
+            let mut free = assignment
+                .holders
+                .gaps(space, *span)
+                .into_iter()
+                .flat_map(AddressSpan::blocks);
+            !is_read(*span) && !pools.is_dhcp_range(name, *span) && free.any(is_free)
+        })
+    }
+}

@@ -1,0 +1,189 @@
+//! A cell that the import cannot read as it is meant stops the import or is reported. It is never dropped unnoticed.
+
+use super::import_cases::imported_blocks;
+use super::import_plan::dry_run;
+
+/// Asserts the exit code and parts of the messages. Returns the new pools and the claims.
+async fn check(text: &str, flags: &str, code: i32, messages: &[&str]) -> [String; 2] {
+    let (outcome, _) = dry_run(&["10.66.0.0/16"], text, flags).await;
+    assert_eq!(outcome.code, code, "{text}\n{}", outcome.stderr);
+    for message in messages {
+        outcome.assert_stderr(message);
+    }
+    ["pool", "claim"].map(|it| imported_blocks(&outcome, it).join(" "))
+}
+
+fn network_with(heading: &str, cell: &str) -> String {
+    format!(
+        "Name,Subnet,Gateway,{heading}\nclerks,10.61.0.0/24,10.61.0.1,\"{cell}\"\nracks,10.61.1.0/24,10.61.1.1,fixed\n"
+    )
+}
+
+#[tokio::test]
+async fn range_in_words_becomes_the_dhcp_range_that_the_advice_promises() {
+    let text = network_with("Addressing", "leased by DHCP (.80 - .180)");
+    check(
+        &text,
+        "",
+        0,
+        &["10.61.0.80-10.61.0.180 is claimed", "dhcp-range"],
+    )
+    .await;
+    let range = "would get the DHCP range 10.61.0.80-10.61.0.180";
+    check(&text, "--column Addressing=dhcp-range", 0, &[range]).await;
+}
+
+#[tokio::test]
+async fn range_with_a_remark_stops_until_its_column_is_ignored() {
+    let text = network_with("DHCP", "yes (100-199)");
+    let messages = ["line 2", "\"yes (100-199)\"", "--column 'DHCP=ignore'"];
+    check(&text, "", 1, &messages).await;
+    check(&text, "--column DHCP=dhcp-range", 1, &messages).await;
+    check(&text, "--column DHCP=ignore", 0, &[]).await;
+    let text = "Name,Subnet,Gateway,DHCP range\nclerks,10.63.0.0/24,10.63.0.1,yes (100-199)\nracks,10.63.1.0/24,10.63.1.1,no";
+    check(
+        text,
+        "",
+        1,
+        &["10.63.0.100-10.63.0.199", "'DHCP range=dhcp-range'"],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn range_with_two_dashes_is_not_reduced_to_its_ends() {
+    let text = network_with("Reserved", "10.61.0.2 -- 10.61.0.49");
+    let flag = "--column Reserved=reserved";
+    check(&text, "", 1, &["--column 'Reserved=reserved'"]).await;
+    check(&text, flag, 1, &["10.61.0.2-10.61.0.49", "FIRST-LAST"]).await;
+}
+
+#[tokio::test]
+async fn lists_and_other_numbers_are_no_range() {
+    for (heading, cell, flags, claims) in [
+        (
+            "Reserved",
+            "10.61.0.5, 10.61.0.9",
+            "--column Reserved=reserved",
+            "10.61.0.5/32 10.61.0.9/32",
+        ),
+        (
+            "Reserved",
+            "nas - .5; sw-1 - .9",
+            "--column Reserved=reserved",
+            "10.61.0.5/32 10.61.0.9/32",
+        ),
+        (
+            "Reserved",
+            "10.61.0.5 since 2026-11-15 in room 12",
+            "--column Reserved=reserved",
+            "10.61.0.5/32",
+        ),
+        (
+            "Ranges",
+            "10.61.0.5/32, 10.61.0.9/32",
+            "--column Ranges=reserved",
+            "10.61.0.5/32 10.61.0.9/32",
+        ),
+        (
+            "Ranges",
+            "10.61.0.5, 10.61.0.8-11",
+            "--column Ranges=reserved",
+            "10.61.0.5/32 10.61.0.8/30",
+        ),
+        (
+            "DHCP",
+            "10.61.0.128-191 (lease 8-12 h, 64 clients)",
+            "--column DHCP=reserved",
+            "10.61.0.128/26",
+        ),
+        ("DHCP", "DHCPv4 and DHCPv6", "", ""),
+        ("VLAN-Range", "10-20", "", ""),
+        ("Port-Range", "1-24", "", ""),
+        ("Range", "1-254", "", ""),
+    ] {
+        let [_, found] = check(&network_with(heading, cell), flags, 0, &[]).await;
+        assert_eq!(found, claims, "{heading}: {cell}");
+    }
+}
+
+#[tokio::test]
+async fn one_missing_mask_stops_at_its_line() {
+    let text = "north,10.66.0.0,23\nsouth,10.66.2.0,23\neast,10.66.4.0,24\nwest,10.66.8.0,22\nannex,10.66.12.0,24\nplanned,10.66.16.0,\n";
+    check(
+        text,
+        "",
+        1,
+        &["line 6: 10.66.16.0 is a network without a length"],
+    )
+    .await;
+    // Hosts need no mask of their own.
+    let text = "Name,IP,Mask\nnorth,10.66.0.0,23\nsouth,10.66.2.0,23\nweb,10.66.2.8,\n";
+    let found = check(text, "", 0, &[]).await;
+    assert_eq!(found, ["10.66.0.0/23 10.66.2.0/23", "10.66.2.8/32"]);
+}
+
+#[tokio::test]
+async fn table_of_last_octets_under_an_unknown_heading_stops() {
+    let networks = "## Networks\n\n| Name | Subnet |\n|---|---|\n| studio | 10.67.0.0/24 |\n\n";
+    let hosts = "| # | FQDN |\n|---|---|\n| 2 | mixer.example.org |\n| 40 | beamer.example.org |\n";
+    let text = format!("{networks}## Studio 10.67.0.0/24\n\n{hosts}");
+    check(
+        &text,
+        "",
+        1,
+        &["line 11", "--column '#=cidr'", "--write-mapping"],
+    )
+    .await;
+    let [_, claims] = check(&text, "--column #=cidr", 0, &[]).await;
+    assert_eq!(claims, "10.67.0.2/32 10.67.0.40/32");
+    check(&text, "--column #=ignore", 0, &[]).await;
+    check(
+        &format!("{networks}## Studio\n\n{hosts}"),
+        "",
+        1,
+        &["line 11"],
+    )
+    .await;
+    let text = "Name,Subnet,Gateway\nstudio,10.67.0.0/24,10.67.0.1\n\nStudio 10.67.0.0/24\n#,Device,Place\n2,mixer,desk\n40,beamer,hall\n";
+    check(text, "", 1, &["line 6"]).await;
+    // These numbers are not hosts.
+    let vlans = "## VLANs\n\n| No | Name |\n|---|---|\n| 10 | office |\n| 20 | guests |\n";
+    check(&format!("{networks}{vlans}"), "", 0, &[]).await;
+    let text =
+        "Lab 10.66.1.0/24\nNo,Name,IP\n1,laptop.example.org,DHCP\n2,web.example.org,10.66.1.5\n";
+    check(text, "", 0, &[]).await;
+}
+
+#[tokio::test]
+async fn subnet_inside_another_vpcs_subnet_is_reported() {
+    let subnets = |second: &str| {
+        format!(
+            r#"{{"Subnets":[{{"VpcId":"vpc-aa","CidrBlock":"10.71.0.0/20"}},{{"VpcId":"{second}","CidrBlock":"10.71.1.0/24"}}]}}"#
+        )
+    };
+    let messages = [
+        "warning: ",
+        "10.71.1.0/24 of vpc-bb",
+        "--column 'VpcId=space'",
+    ];
+    check(&subnets("vpc-bb"), "", 0, &messages).await;
+    for (second, flags) in [("vpc-aa", ""), ("vpc-bb", "--column VpcId=space")] {
+        let (outcome, _) = dry_run(&[], &subnets(second), flags).await;
+        assert!(!outcome.stderr.contains("warning"), "{}", outcome.stderr);
+    }
+}
+
+#[tokio::test]
+async fn row_that_continues_the_device_above_is_reported() {
+    let text = "Name,IP,Description\nfirewall,10.66.1.2,inside\n,10.66.2.2,outside\n";
+    let messages = ["line 3: 10.66.2.2 has no name", "firewall"];
+    check(text, "", 0, &messages).await;
+}
+
+#[tokio::test]
+async fn heading_names_a_label_in_ipamds_own_format() {
+    let text = "name,cidr,pool,label:rack\nweb,10.66.1.2,lan0,R1\n";
+    let (_, claims) = dry_run(&["10.66.0.0/16"], text, "").await;
+    assert_eq!(claims[0]["labels"]["rack"], "R1");
+}

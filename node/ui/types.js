@@ -17,6 +17,7 @@
  * @property {string} [description]
  * @property {string} [owner]
  * @property {Labels} [labels]
+ * @property {Labels} [annotations]
  * @property {(string | {cidr: string})[]} [cidrs]
  * @property {(string | {addresses: string, reason?: string})[]} [exclude]
  * @property {string} [gateway]
@@ -96,6 +97,8 @@
 
 /**
  * @typedef {object} ClaimStatus
+ * @property {Allocation["phase"]} phase
+ * @property {string} [reclaimAt]
  * @property {string} allocatedCIDR
  * @property {string} subnet
  * @property {PoolRef} pool

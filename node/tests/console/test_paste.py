@@ -1,7 +1,6 @@
 """Importing pasted cells and text files. unit/ tests the rules that need no browser."""
 
 import re
-from pathlib import Path
 
 import pytest
 from playwright.sync_api import expect
@@ -71,7 +70,7 @@ def test_every_row_has_a_dry_run_and_a_result(page, cluster, tenant):
         (["10.9.0.1", "far"], "Refused.*in no subnet"),
         (["10.1.2.5", "nested"], "10.1.2.5nestedinner"),
         (["10.1.1.1", "same"], "Unchanged"),
-        (["10.1.1.2", "old", "", "new note"], "Different.*no note"),
+        (["10.1.1.2", "old", "", "new note"], "Different.*Note: none → new note"),
         (["10.1.0.20"], "Skipped.*only an address"),
         (["10.1.0.21", "late"], "To add"),
         (["", "", "", "only a note"], "Skipped.*no address"),
@@ -79,6 +78,7 @@ def test_every_row_has_a_dry_run_and_a_result(page, cluster, tenant):
     dialog = paste(page, [["IP Address", "Hostname", "MAC", "Comment", "Shelf"], *(row for row, _ in cases)])
     expect(dialog.locator(".import-rows tbody tr").first).to_contain_text("It has no address")
     dialog.get_by_label("Next free address").check()
+    dialog.get_by_label("Also import Shelf").check()
     expect_rows(dialog, *(pattern for _, pattern in cases))
     assert len(claims(cluster, tenant)) == 3
     cluster.request("POST", f"tenants/{tenant}/claims", {"name": "faster", "pool": "hosts", "cidr": "10.1.0.21"})
@@ -102,11 +102,11 @@ def test_600_rows_are_added_and_too_many_are_refused(page, cluster, tenant):
     add(paste(page, [["IP", "Name"], *([f"10.1.{1 + n // 250}.{n % 250}", f"pc-{n}"] for n in range(600))]), "600 hosts")
     assert len(claims(cluster, tenant)) == 600
     press(page, "Close")
-    expect_status(paste(page, [[f"pc-{n}"] for n in range(5001)]), "at most 5,000 rows")
+    expect_status(paste(page, [["Name"], *([f"pc-{n}"] for n in range(10_001))]), "at most 10,000 rows")
 
 
 def test_a_lost_answer_is_unknown_and_safe_to_retry(page, cluster, tenant):
-    dialog = paste(page, [["a"], ["b"]])
+    dialog = paste(page, [["Name"], ["a"], ["b"]])
     dialog.get_by_label("Next free address").check()
     page.route("**/batch", lambda route: (route.fetch(), route.abort()), times=1)
     press(dialog, "Add 2 hosts")
@@ -130,12 +130,13 @@ def test_the_user_changes_columns_and_leaves_out_unclear_rows(page, cluster, ten
     dialog.get_by_label("Pasted cells").fill("IP,Name,iLO,Shelf,Price\n10.1.0.5,a,10.1.1.5,top,9\n10.1.0.300,b")
     expect_status(dialog, "Choose what iLO means.")
     dialog.get_by_label("Import iLO as").select_option("Address")
-    dialog.get_by_label("Import Price as").select_option("Do not import")
+    dialog.get_by_label("Import Shelf as").select_option("Label (custom field)")
     dialog.get_by_label("Label key for Shelf").fill("rack")
     page.keyboard.press("Enter")
     press(dialog, "Preview")
     expect(dialog.get_by_role("button", name="Add 2 hosts")).to_be_disabled()
     expect(dialog).to_contain_text("Not imported: Price.")
+    expect(dialog.locator(".command")).to_contain_text("import FILE --column iLO=cidr --column Shelf=label:rack --dry-run")
     assert not claims(cluster, tenant)
     dialog.get_by_label("Leave out the unclear rows").check()
     press(dialog, "Add 2 hosts")
@@ -146,29 +147,30 @@ def test_the_user_changes_columns_and_leaves_out_unclear_rows(page, cluster, ten
 def test_a_range_called_dhcp_becomes_a_dhcp_range(visit, cluster, tenant):
     pool = {"name": "wifi", "cidrs": ["10.2.20.0/24"], "usableOnly": True, "dhcpRanges": ["10.2.20.10-10.2.20.19"]}
     cluster.request("POST", f"tenants/{tenant}/pools", pool)
-    add(paste(visit(f"{tenant}/pools/wifi", "operator"), [["10.2.20.100-10.2.20.199", "DHCP"]]), "1 DHCP range")
+    rows = [["IP", "Name"], ["10.2.20.100-10.2.20.199", "DHCP range"]]
+    add(paste(visit(f"{tenant}/pools/wifi", "operator"), rows), "1 DHCP range")
     assert pools(cluster, tenant)["wifi"]["dhcpRanges"] == ["10.2.20.10-10.2.20.19", "10.2.20.100-10.2.20.199"]
     assert not claims(cluster, tenant)
 
 
-def test_a_site_and_its_subnets_are_added_together(visit, cluster, tenant):
+def test_the_defaults_of_the_console_are_choices(visit, cluster, tenant):
     rows = [
-        ["Name", "IPv4", "IPv6", "VLAN"],
-        ["berlin", "10.0.16.0/20", "fd00::/48"],
-        ["voice", "10.0.16.0/24", "fd00::/64", "next"],
-        ["office", "10.0.31.0/24", "fd00:0:0:1::/64", "100"],
+        ["Name", "Subnet", "IP"],
+        ["berlin", "10.0.16.0/20"],
+        ["voice", "10.0.16.0/24"],
+        ["core", "", "10.0.16.1"],
+        ["office", "10.0.31.0/24"],
     ]
-    add(paste(visit(f"{tenant}/pools/lan", "operator"), rows), "2 sites and 4 subnets")
+    dialog = paste(visit(f"{tenant}/pools/lan", "operator"), rows)
+    expect_rows(dialog, "berlinlan$", "voiceberlin$", "corevoice$", "officeberlin$")
+    dialog.get_by_label("Gateway, if a row has none").select_option("first")
+    dialog.get_by_label("Grace period").check()
+    dialog.get_by_label("VLAN domain (100-999)").check()
+    expect_rows(dialog, "VLAN domain berlin", "no gateway, because the sheet has core", "corevoice$", "10.0.31.1Grace period")
+    add(dialog, "1 site, 2 subnets and 1 host")
     stored = pools(cluster, tenant)
-    assert {name: (pool["parent"], pool["vlan"]) for name, pool in stored.items() if "vlan" in pool} == {
-        "voice": ("berlin", 101),
-        "voice-v6": ("berlin-v6", 101),
-        "office": ("berlin", 100),
-        "office-v6": ("berlin-v6", 100),
-    }
-    assert (stored["berlin"]["status"]["capacity"]["reserved"], stored["voice"]["graceSeconds"]) == ("0", 86400)
-    host = cluster.request("POST", f"tenants/{tenant}/claims", {"name": "phone", "pool": "voice"})
-    assert host["status"]["allocatedCIDR"] == "10.0.16.2/32"
+    assert [stored[name].get("gateway") for name in ["voice", "office"]] == [None, "first"]
+    assert (stored["voice"]["graceSeconds"], stored["voice"]["status"]["vlanDomain"]) == (86400, "berlin")
 
 
 def test_sizes_are_placed_around_the_other_rows(visit, cluster, tenant):
@@ -186,13 +188,14 @@ def test_rows_in_new_pools_are_checked_before_anything_is_added(visit, cluster, 
     cluster.request("POST", f"tenants/{tenant}/claims", {"name": "core", "pool": "lan"})
     cases = [
         (["10.7.0.0/16", "rome"], "To addsite"),
-        (["10.7.0.0/24", "a"], "To addsubnet"),
+        (["10.7.0.0/24", "a", "10.7.0.1"], "To addsubnet"),
         (["10.7.0.1", "core"], "To add.*core-10.7.0.1.*router"),
         (["10.7.0.2", "long", "", "x" * 300], "Unclear.*labels"),
         (["10.7.1.0/24", "b", "10.9.9.9"], "(Unclear|Refused).*gateway"),
         (["10.7.1.5", "orphan"], "Refused.*Its subnet b is not added"),
     ]
     dialog = paste(visit(f"{tenant}/pools/lan", "operator"), [["IP", "Name", "Gateway", "Rack"], *(row for row, _ in cases)])
+    dialog.get_by_label("Record a host at the gateway").check()
     expect_rows(dialog, *(pattern for _, pattern in cases))
 
 
@@ -210,20 +213,11 @@ def test_the_menu_works_by_keyboard_and_survives_a_live_update(visit, cluster, t
     expect(page.get_by_role("menu")).to_be_hidden()
 
 
-@pytest.mark.parametrize("name", ["free-rows.tsv", "german.csv", "first-and-last.csv", "unknown-columns.csv"])
-def test_a_plain_table_takes_the_same_addresses_as_with_ipamctl(page, cluster, tenant, name):
-    file, dialog = Path(__file__).parent / "tables/hosts" / name, open_import(page)
-    upload(dialog, name, file.read_bytes())
-    press(dialog, "Preview")
-    expect_status(dialog, "to add")
-    shown = dialog.locator("tr", has_text="To add").locator("[data-label=Address]").all_text_contents()
-    cluster.shell(f"ipamctl -t {tenant} import {file} --endpoint {cluster.urls[1]}")
-    assert set(shown) == {claim["status"]["allocatedCIDR"].removesuffix("/32") for claim in claims(cluster, tenant).values()}
-
-
 def test_rows_that_need_an_operator_do_not_stop_those_of_a_user(page):
-    rows = [["10.1.0.1", "core"], ["10.1.0.5", "web"], ["10.1.0.100-199", "DHCP"], ["10.9.0.0/24", "lab"]]
-    expect_rows(paste(page, rows), "Refused", "To add", "Refused", "Refused")
+    rows = [["10.1.0.1", "core"], ["10.1.0.5", "web"], ["10.1.0.100-199", "DHCP range"], ["10.9.0.0/24", "lab"]]
+    dialog = paste(page, [["IP", "Name"], *rows])
+    dialog.get_by_label("Record a host at the gateway").check()
+    expect_rows(dialog, "Refused", "To add", "Refused", "Refused")
 
 
 def test_an_operator_of_one_site_adds_only_what_is_inside_it(page, cluster, tenant):
@@ -233,7 +227,7 @@ def test_an_operator_of_one_site_adds_only_what_is_inside_it(page, cluster, tena
     page.evaluate("(token) => sessionStorage.setItem('ipamd.token', token)", token)
     navigate(page, f"{tenant}/pools/lan")
     page.reload()
-    rows = [["10.0.1.0/24", "lab", "next", "annex"], ["10.0.1.1", "core"], ["10.0.1.5", "web"], ["10.1.0.5", "far"]]
+    rows = [["10.0.1.0/24", "lab", "10", "annex"], ["10.0.1.1", "core"], ["10.0.1.5", "web"], ["10.1.0.5", "far"]]
     dialog = paste(page, [["IP", "Name", "VLAN", "Site"], *rows])
     expect_rows(dialog, "To add", "To add", "To add", "Refused.*role")
     press(dialog, "Add 1 subnet and 2 hosts")

@@ -1,6 +1,7 @@
 """The tables of subnets and hosts, and which pools count as full."""
 
 import csv
+import itertools
 
 import pytest
 from playwright.sync_api import expect
@@ -15,14 +16,16 @@ def column(page, heading):
     return page.locator(f'tbody td[data-label="{heading}"]')
 
 
-def download(page, directory, kind="For ipamctl import"):
+def download(page, directory, kind):
+    """The file, and the rows of all its tables."""
     with page.expect_download() as started:
         press(page, "Export")
         page.get_by_role("menuitem", name=kind, exact=True).click()
     path = directory / started.value.suggested_filename
     started.value.save_as(path)
     with path.open(encoding="utf-8-sig", newline="") as file:
-        return path, list(csv.DictReader(file))
+        tables = [list(rows) for is_filled, rows in itertools.groupby(csv.reader(file), any) if is_filled]
+    return path, [dict(zip(table[0], row, strict=True)) for table in tables for row in table[1:]]
 
 
 def plan_of(cluster, tenant):
@@ -105,15 +108,15 @@ def test_a_site_is_exported_and_imported_again(visit, cluster, tenant, tmp_path)
     cluster.request("PATCH", f"tenants/{tenant}/pools/annex", {"vlan": {"sameAs": "voice"}})
     page = visit(f"{tenant}/pools/berlin?tab=subnets", "viewer")
     expect(column(page, "VLAN")).to_have_text(["", "100", "20", "20", "20inherited"])
-    subnets_file, subnets = download(page, tmp_path)
-    office = next(row for row in subnets if row["name"] == "office")
-    assert office["description"] == '\'=1+1, "Büro"'
+    subnets_file, subnets = download(page, tmp_path, "Subnets (CSV)")
+    office = next(row for row in subnets if row["Name"] == "office")
+    assert office["Description"] == '\'=1+1, "Büro"'
     navigate(page, f"{tenant}/pools/berlin?tab=hosts")
     expect(column(page, "Name")).to_have_text(["pc", "phone", "bench"])
     follow(page, "Name")
     expect(column(page, "Name")).to_have_text(["bench", "pc", "phone"])
-    hosts_file, hosts = download(page, tmp_path)
-    assert [host["description"] for host in hosts] == ["", "'@desk", ""]
+    hosts_file, hosts = download(page, tmp_path, "Hosts (CSV)")
+    assert [host["Description"] for host in hosts] == ["", "'@desk", ""]
     fill(page, Filter="0200.5E10.0001")
     expect(column(page, "Name")).to_have_text(["pc"])
     cluster.request("PATCH", f"tenants/{tenant}/claims/pc", {"description": "moved"})
@@ -131,19 +134,19 @@ def test_a_site_is_exported_and_imported_again(visit, cluster, tenant, tmp_path)
 
 
 @pytest.mark.usefixtures("site")
-def test_a_subnet_is_exported_without_its_site(visit, cluster, tenant, tmp_path):
+def test_a_subnet_is_exported_with_its_site(visit, cluster, tenant, tmp_path):
     routes = [{"dst": "192.0.2.0/24", "gw": "10.1.9.5"}]
     cluster.request("PATCH", f"tenants/{tenant}/pools/berlin", {"routes": routes, "vlanDomain": "berlin"})
     page = visit(f"{tenant}/subnets?text=office", "viewer")
     expect(column(page, "Name")).to_have_text(["office"])
-    file, _ = download(page, tmp_path)
-    assert file.name == f"{tenant}-subnets-ipamctl-filtered.csv"
+    file, _ = download(page, tmp_path, "Subnets (CSV)")
+    assert file.name == f"{tenant}-subnets-filtered.csv"
     copy = f"{tenant}-copy"
     cluster.request("POST", "tenants", {"name": copy})
     cluster.shell(f"ipamctl --endpoint {cluster.urls[1]} --tenant {copy} import {file}")
     old, new = (cluster.request("GET", f"tenants/{one}/pools/office") for one in [tenant, copy])
-    assert (new["routes"], new["status"]["capacity"]["reserved"]) == (routes, old["status"]["capacity"]["reserved"])
-    assert (new["status"]["vlan"], new["vlanDomain"]) == (100, "berlin")
+    assert (new["status"]["routes"], new["status"]["capacity"]["reserved"]) == (routes, old["status"]["capacity"]["reserved"])
+    assert (new["status"]["vlan"], new["status"]["vlanDomain"]) == (100, "berlin")
 
 
 def test_a_long_list_of_hosts_is_read_again_on_demand(visit, cluster, tenant):
@@ -162,12 +165,18 @@ def test_a_colleague_can_read_the_export_of_a_site(visit, cluster, tenant, tmp_p
     cluster.request("PATCH", f"tenants/{tenant}/pools/office", {"labels": {"site": "=HQ"}})
     page = visit(f"{tenant}/subnets?site=berlin", "viewer")
     expect(column(page, "Name")).to_have_count(5)
-    file, rows = download(page, tmp_path, "Subnets with their hosts (CSV)")
-    assert "{" not in file.read_text()
-    assert [row["Name"] for row in rows] == ["berlin", "office", "pc", "voice", "phone", "annex", "lab", "bench"]
-    office = {"Subnet": "10.1.9.0/24", "Site": "berlin", "VLAN": "100", "Free": "152", "Full": "<1%", "label:site": "'=HQ"}
-    pc = {"Address": "10.1.9.2", "Subnet": "10.1.9.0/24", "VLAN": "100", "Note": "'@desk", "rack": "r1"}
-    assert office.items() <= rows[1].items() and pc.items() <= rows[2].items()
+    _, rows = download(page, tmp_path, "Subnets with their hosts (CSV)")
+    assert [row["Name"] for row in rows] == ["berlin", "office", "voice", "annex", "lab", "pc", "phone", "bench"]
+    office = {
+        "CIDRs": "10.1.9.0/24",
+        "Parent": "berlin",
+        "Gateway": "10.1.9.1",
+        "Free": "152",
+        "Full": "<1%",
+        "label:site": "'=HQ",
+    }
+    pc = {"CIDR": "10.1.9.2", "Pool": "office", "VLAN": "100", "Description": "'@desk", "label:rack": "r1"}
+    assert office.items() <= rows[1].items() and pc.items() <= rows[5].items()
     assert office.items() <= download(page, tmp_path, "Subnets (CSV)")[1][1].items()
     follow(page, "Hosts")
     expect(column(page, "Name")).to_have_text(["pc", "phone", "bench"])
@@ -206,7 +215,7 @@ def test_a_site_without_a_prefix_is_filtered_exported_and_extended(visit, cluste
     follow(page, "Subnets")
     expect(column(page, "Name")).to_have_text(["office"])
     rows = download(page, tmp_path, "Subnets with their hosts (CSV)")[1]
-    assert [(row["Site"], row["VLAN ranges"]) for row in rows] == [("London", "20-29"), ("London", "")]
+    assert (rows[0]["label:site"], rows[0]["VLAN ranges"], rows[1]["Site"]) == ("London", "'20-29", "London")
     press(page, "Add a subnet")
     fill(page.get_by_role("dialog"), Name="voice", CIDR="10.1.1.0/24", VLAN="next")
     press(page, "Add subnet")

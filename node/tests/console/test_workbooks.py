@@ -13,17 +13,16 @@ import pytest
 import xlsxwriter
 from playwright.sync_api import Page, expect
 from python_calamine import CalamineWorkbook, SheetTypeEnum
-from steps import navigate, press
+from steps import press
 from test_paste import add, claims, expect_status, open_import, pools, upload
-from test_subnets import download
 
 ROOT = Path(__file__).parents[3]
 SAMPLES = {file.name: file for file in ROOT.glob("*/tests/**/*.xlsx")}
 SHEET = "xl/worksheets/sheet1.xml"
 PLAN = {
     "Sites": [
-        ["Site", "Prefix", "VRF", "Address"],
-        ["Berlin", "10.1.0.0/16", "corp", "Hauptstr. 5"],
+        ["Name", "Prefix", "VRF"],
+        ["Berlin", "10.1.0.0/16", "corp"],
         ["Paris", "10.2.0.0/16", "corp"],
     ],
     "Subnets": [
@@ -40,7 +39,7 @@ PLAN = {
         ["<b>kiosk", "10.1.0.150/24", "guest"],
     ],
 }
-EVERYTHING = "2 sites, 3 subnets and 4 hosts"
+EVERYTHING = "1 site, 4 subnets and 4 hosts"
 READ_CELLS = """async (bytes) => {
     const grids = await (await import("./sheet/xlsx.js")).readWorkbook(Uint8Array.fromHex(bytes).buffer);
     return JSON.stringify(grids.map(({ name, rows }) => [name, rows]));
@@ -89,7 +88,7 @@ def cells_in_calamine(content: bytes) -> dict[tuple, str]:
         return value.strip() if isinstance(value, str) else str(value).lower().removesuffix(".0")
 
     book = CalamineWorkbook.from_filelike(io.BytesIO(content))
-    return {
+    cells = {
         (sheet.name, number, column): text(value)
         for sheet in book.sheets_metadata
         if sheet.typ == SheetTypeEnum.WorkSheet
@@ -97,6 +96,11 @@ def cells_in_calamine(content: bytes) -> dict[tuple, str]:
         for column, value in enumerate(row)
         if text(value)
     }
+    for name in {name for name, _, _ in cells}:
+        for (top, column), (bottom, _) in book.get_sheet_by_name(name, load_merged_cells=True).merged_cell_ranges or []:
+            rows = {number for sheet, number, _ in cells if sheet == name and top < number <= bottom + 1}
+            cells |= {(name, number, column): cells[name, top + 1, column] for number in rows if (name, top + 1, column) in cells}
+    return cells
 
 
 def cells_in_console(page: Page, content: bytes) -> dict[tuple, str]:
@@ -121,12 +125,15 @@ def preview_plan(page: Page):
     expect(dialog.get_by_role("region", name="Hosts")).to_contain_text("<b>kiosk")
     press(dialog, "Preview")
     expect(dialog.get_by_role("region", name="Hosts")).to_be_hidden()
+    dialog.get_by_label("Record a host at the gateway").check()
     return dialog
 
 
 @pytest.mark.smoke
 def test_a_workbook_of_three_sheets_fills_an_empty_tenant(visit, cluster, empty):
     dialog = preview_plan(visit(empty, "operator"))
+    dialog.get_by_label("Also import DNS").check()
+    expect(dialog).to_contain_text("Name servers 10.1.0.53")
     expect_status(dialog, "9 to add.")
     assert not pools(cluster, empty)
     add(dialog, EVERYTHING)
@@ -134,7 +141,7 @@ def test_a_workbook_of_three_sheets_fills_an_empty_tenant(visit, cluster, empty)
     office = stored["office"]
     assert (office["parent"], office["status"]["space"], office["gateway"]) == ("Berlin", "corp", "10.1.0.254")
     assert (office["dhcpRanges"], office["dns"]["nameservers"]) == (["10.1.0.100-10.1.0.199"], ["10.1.0.53"])
-    assert (stored["Berlin"]["labels"], stored["Paris"]["defaultPrefixLength"]) == ({"address": "Hauptstr. 5"}, 24)
+    assert hosts["core-1-10.1.0.254"]["router"]
     assert hosts["printer"]["labels"] == {"rack": "7", "mac": "02:00:5e:10:00:01"}
     assert (hosts["b-kiosk"]["status"]["pool"], hosts["printer"]["status"]["vlan"]) == ("guests", 10)
     press(dialog, "Back")
@@ -149,31 +156,6 @@ def test_an_import_continues_after_a_lost_answer(visit, empty):
     expect_status(dialog, "8 to add, 1 unknown.")
     press(dialog, "Try again")
     expect_status(dialog, "9 added.")
-
-
-@pytest.mark.parametrize("exports", [["Hosts", "Subnets"], ["Subnets with their hosts"]])
-def test_the_exported_tables_can_be_uploaded(visit, cluster, empty, tmp_path, exports):
-    add(preview_plan(visit(empty)), EVERYTHING)
-    cluster.request("PATCH", f"tenants/{empty}/pools/office", {"labels": {"site": "=HQ", "costCenter": "7"}})
-    page, files = visit(empty), []
-    for export in exports:
-        table, name = ("hosts", "printer") if export == "Hosts" else ("subnets", "Paris")
-        navigate(page, f"{empty}/{table}")
-        expect(page.locator("main tbody")).to_contain_text(name)
-        files.append(download(page, tmp_path, f"{export} (CSV)")[0])
-    copy = cluster.request("POST", "tenants", {"name": f"{empty}-copy"})["name"]
-    dialog = open_import(visit(copy))
-    dialog.locator("[type=file]").set_input_files(files)
-    press(dialog, "Preview")
-    add(dialog, EVERYTHING)
-
-    def facts(tenant: str) -> list:
-        fields = "name", "parent", "labels", "description", "dhcpRanges", "dns", "router", "defaultPrefixLength"
-        status = "allocatedCIDR", "allocatedCIDRs", "space", "gateway", "vlan", "vlanDomain"
-        objects = [*pools(cluster, tenant).values(), *claims(cluster, tenant).values()]
-        return [[*map(it.get, fields), *map(it["status"].get, status)] for it in objects]
-
-    assert facts(copy) == facts(empty)
 
 
 def test_the_cells_of_every_sample_equal_those_of_calamine(visit, tenant):
@@ -196,9 +178,7 @@ def test_other_layouts_and_files_get_the_command(visit, empty):
     struct.pack_into("<I", understated, large.rindex(b"PK\1\2") + 24, 1000)
     dialog = open_import(visit(empty, "operator"))
     cases = [
-        (SAMPLES["merged.xlsx"].read_bytes(), "are merged"),
-        (SAMPLES["gateway-as-number.xlsx"].read_bytes(), "the number or date"),
-        (SAMPLES["range-as-date.xlsx"].read_bytes(), "the number or date"),
+        (workbook({"titled": [["10.1.0.0/24 - Office"], ["IP", "Name"], ["10.1.0.5", "web"]]}), "an address in a title"),
         (SAMPLES["formula-without-result.xlsx"].read_bytes(), "has no result"),
         (workbook({"wide": [["x"] * 101]}), "more than 100 columns"),
         (SAMPLES["plan.xlsx"].with_suffix(".xls").read_bytes(), "is an .xls workbook"),
@@ -216,7 +196,7 @@ def test_other_layouts_and_files_get_the_command(visit, empty):
         expect(dialog.locator(".command")).to_contain_text(f"ipamctl -t {empty} import 'plan {number}.xlsx' --dry-run")
         expect_status(dialog, message)
         expect(dialog.get_by_role("button", name="Preview")).to_be_disabled()
-    upload(dialog, "errors.xlsx", SAMPLES["cell-errors.xlsx"].read_bytes())
+    upload(dialog, "errors.xlsx", workbook({"errors": [["IP", "Name"], ["10.1.0.5", "#REF!"]]}))
     press(dialog, "Preview")
     expect_status(dialog, re.compile("#.*unclear"))
 
@@ -224,8 +204,32 @@ def test_other_layouts_and_files_get_the_command(visit, empty):
 def test_a_sheet_that_is_left_out_is_named(visit, empty):
     dialog = open_import(visit(empty, "operator"))
     upload(dialog, "plan.xlsx", workbook(PLAN | {"Old": [["IP", "Name"], [5, "web"]]}))
-    expect_status(dialog, "Old: Row 2 has the number")
+    expect_status(dialog, "Old: Choose what IP means.")
     dialog.get_by_label("Import Old", exact=True).uncheck()
     press(dialog, "Preview")
-    expect_status(dialog, "9 to add.")
-    expect(dialog).to_contain_text("Not imported: the sheet Old.")
+    expect_status(dialog, "8 to add, 1 skipped.")
+    expect(dialog).to_contain_text("Not imported: DNS in Subnets; the sheet Old.")
+
+
+def test_a_merged_cell_applies_to_its_rows_and_a_number_stops_only_its_own(visit, cluster, empty):
+    file = io.BytesIO()
+    with xlsxwriter.Workbook(file) as book:
+        sheet = book.add_worksheet("Plan")
+        sheet.write_row("A1", ["Site", "IP", "Name", "Note"])
+        sheet.merge_range("A2:A4", "Berlin")
+        for row, cells in enumerate([["10.1.0.5/24", "a", "5 EURO"], ["10.1.0.6/24", "b"], [10001000007, "c"]], 1):
+            sheet.write_row(row, 1, cells)
+    escaped = io.BytesIO()
+    with zipfile.ZipFile(file) as source, zipfile.ZipFile(escaped, "w") as target:
+        for name in source.namelist():
+            target.writestr(name, source.read(name).replace(b"EURO", b"_x20AC_"))
+    dialog = open_import(visit(empty, "operator"))
+    upload(dialog, "plan.xlsx", escaped.getvalue())
+    press(dialog, "Preview")
+    expect_status(dialog, 'Row 4 of Plan: "10001000007" is not an address')
+    expect(dialog.locator(".command")).to_contain_text(f"ipamctl -t {empty} import plan.xlsx --dry-run")
+    dialog.get_by_label("Leave out the unclear rows").check()
+    press(dialog, "Add 1 subnet and 2 hosts")
+    expect_status(dialog, "3 added, 1 unclear.")
+    hosts = claims(cluster, empty)
+    assert (hosts["a"]["description"], hosts["b"]["labels"]) == ("5 €", {"site": "Berlin"})

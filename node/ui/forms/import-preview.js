@@ -2,15 +2,20 @@
 
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Row, Sheet} from "../sheet/types.js" */
+/** @import {Pool} from "../types.js" */
 
 import { h } from "../lib/dom.js";
-import { count, plural } from "../lib/format.js";
+import { count, duration, plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
+import { exclusionsOf } from "../lib/range.js";
 import { badge, chips, table } from "../widgets/parts.js";
+import { change } from "../widgets/values.js";
 
 const STATES = /** @type {const} */ ({
   new: ["To add", "info"],
   added: ["Added", "good"],
+  outdated: ["To update", "info"],
+  updated: ["Updated", "good"],
   unchanged: ["Unchanged", "neutral"],
   different: ["Different", "warning"],
   skipped: ["Skipped", "neutral"],
@@ -19,7 +24,7 @@ const STATES = /** @type {const} */ ({
   unclear: ["Unclear", "bad"],
   unknown: ["Unknown", "warning"],
 });
-const KINDS = ["site", "subnet", "DHCP range", "host", "block"];
+const KINDS = ["site", "subnet", "DHCP range", "host", "block", "reservation"];
 
 /** @param {string | undefined} text */
 const address = (text) => text && h("span", { class: "address" }, ip.short(text));
@@ -33,7 +38,7 @@ const COLUMNS = {
   VRF: ({ inside, network = inside }) => network?.space !== "default" && network?.space,
   VLAN: ({ body, network }) => network?.vlan && `${network.vlan}${body.vlan === "next" ? " (next)" : ""}`,
   Gateway: ({ network }) => address(network?.gateway),
-  Details: details,
+  Details: (row) => row.update?.changes.flatMap((it) => change(...it)) ?? details(row),
   Remarks: ({ detail, notes }) =>
     (detail || notes.length > 0) && [detail && h("div", {}, detail), h("small", {}, notes.join(" "))],
 };
@@ -71,45 +76,63 @@ export function countStates(rows) {
 }
 
 /**
- * Such as "1 site and 4 subnets".
- * @param {Row[]} rows
+ * Such as "Add 1 site and 4 subnets, update 2 hosts".
+ * @param {Row[]} pending
  */
-export function countKinds(rows) {
-  const counts = KINDS.flatMap((name) => {
-    const { length } = rows.filter(({ kind }) => kind === name);
-    return length > 0 ? plural(length, name) : [];
+export function describeAction(pending) {
+  const [added, updated] = [false, true].map((isUpdate) => {
+    const counts = KINDS.flatMap((name) => {
+      const { length } = pending.filter(({ kind, update }) => kind === name && Boolean(update) === isUpdate);
+      return length > 0 ? plural(length, name) : [];
+    });
+    return new Intl.ListFormat("en-GB").format(counts);
   });
-  return new Intl.ListFormat("en-GB").format(counts);
+  if (!updated) return `Add ${added}`.trim();
+  return added ? `Add ${added}, update ${updated}` : `Update ${updated}`;
 }
 
 /**
  * Names everything in the sheets that has no row in the preview.
  * @param {Sheet[]} sheets
+ * @param {boolean} [addsColumns]
  */
-export function omissions(sheets) {
+export function omissions(sheets, addsColumns) {
   const parts = sheets.flatMap(({ grid, columns, isIncluded }) => {
     if (!isIncluded) return `the sheet ${grid.name}`;
-    const titles = columns.filter(({ meaning }) => meaning === "unused").map(({ title }) => title);
+    const titles = columns
+      .filter(({ meaning, extra, isChosen }) => meaning === "unused" && !(addsColumns && extra && !isChosen))
+      .map(({ title }) => title);
     if (grid.hasComments) titles.push("comments on cells");
     return titles.length > 0 ? `${titles.join(", ")}${sheets.length > 1 ? ` in ${grid.name}` : ""}` : [];
   });
-  return parts.length > 0 && h("p", { class: "callout warning" }, `Not imported: ${parts.join("; ")}.`);
+  return [
+    parts.length > 0 && h("p", { class: "callout warning" }, `Not imported: ${parts.join("; ")}.`),
+    sheets.some(({ isExport }) => isExport) &&
+      h("p", { class: "muted" }, "Not read: a subnet's Used, Free and Full, and a host's Site, Space and VLAN."),
+  ];
 }
 
 /** @param {Row} row */
-function details({ body }) {
+function details({ body, network }) {
+  // A subnet's VLAN has a column of its own.
+  const { vlan, ...others } = body.labels ?? {};
+  const labels = vlan === String(network?.vlan) ? others : body.labels;
   const settings = {
     Owner: body.owner ?? body.annotations?.owner,
     "VLAN domain": body.vlanDomain,
     VLANs: body.vlanRanges?.join(", "),
     DHCP: body.dhcpRanges?.join(", "),
-    "Name servers": body.dns?.nameservers.join(", "),
+    Excluded: exclusionsOf(/** @type {Pool} */ (body))
+      .map(({ addresses }) => addresses)
+      .join(", "),
+    "Name servers": body.dns?.nameservers?.join(", "),
+    "Grace period": body.graceSeconds && duration(body.graceSeconds),
   };
   const text = Object.entries(settings).flatMap(([what, value]) => (value ? `${what} ${value}` : []));
   const parts = [
     body.description && h("div", {}, body.description),
     text.length > 0 && h("div", { class: "muted" }, text.join(" · ")),
-    chips(body.labels),
+    chips(labels),
   ];
   return parts.some(Boolean) && parts;
 }

@@ -1,20 +1,27 @@
-// Sends the rows of an import to the node, first as dry runs. Pools go first, then DHCP ranges, then hosts.
+// Sends the rows of an import to the node, first as dry runs. Pools go first, then DHCP ranges, updates and hosts.
 
-/** @import {Row} from "../sheet/types.js" */
+/** @import {Row, Tenant} from "../sheet/types.js" */
 /** @import {Claim, Pool, Problem} from "../types.js" */
 
+import { count } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
-import { isLeased, qualifyName } from "../sheet/hosts.js";
+import { qualifyName } from "../sheet/hosts.js";
+import { TooLarge } from "../sheet/limits.js";
 import { lineageOf } from "../sheet/networks.js";
-import { followHolder, isPending, settle, settleExisting } from "../sheet/outcome.js";
-import { TooLarge } from "../sheet/plan.js";
+import { followHolder, isPending, settle } from "../sheet/outcome.js";
+import { isLeased } from "../sheet/pools.js";
+import { compareClaim } from "../sheet/updates.js";
 import { creationOrder } from "../sheet/vlans.js";
-import { decode, get, isTemporary, open, problemOf, tenantPath } from "../state/api.js";
+import { decode, get, isTemporary, list, open, problemOf, tenantPath } from "../state/api.js";
+import { POOLS_MAX } from "../state/pools.js";
 import { hasRole } from "../state/session.js";
+import { hasVlanField } from "../state/vlans.js";
+import { refusal } from "./form.js";
 import { explain } from "./rows.js";
 
 /** @typedef {{status: number, body?: any, problem?: Problem, abridged?: boolean}} BatchResult */
 /** @typedef {{dryRun?: true}} Query */
+/** @typedef {Map<Row, Claim>} Rivals For each row, the claim that has its name but not its address, or the reverse. */
 
 /** The API's limit. */
 const BATCH_MAX = 1000;
@@ -24,12 +31,25 @@ const HOSTS_PER_REQUEST = 250;
 const DRY_RUN = { dryRun: true };
 
 /**
+ * Reads the pools again, because those on screen may lack the ones that were just added.
+ * @param {string} tenant
+ * @returns {Promise<Tenant>}
+ */
+export async function readTenant(tenant) {
+  const { items, nextPageToken } = await list(tenantPath(tenant, "pools"), {}, POOLS_MAX);
+  if (nextPageToken) throw refusal("", `The tenant has more than ${count(POOLS_MAX)} pools. Use ipamctl import.`);
+  const isLimited = !hasRole("operator", tenant);
+  return { pools: items, isLimited, hasVlanField: await hasVlanField(tenant), findFree: findFree.bind(undefined, tenant) };
+}
+
+/**
  * Finds out what would happen to each row, and gives hosts without an address the one that they will ask for.
  * @param {string} tenant
  * @param {Row[]} rows
+ * @param {boolean} updates Whether existing objects get the values of their rows.
  * @param {() => boolean} isLatest
  */
-export async function checkRows(tenant, rows, isLatest) {
+export async function checkRows(tenant, rows, updates, isLatest) {
   const { pools, ranges, claims } = byKind(rows);
   for (const row of [...pools, ...ranges]) {
     if (!isLatest() || !followHolder(row)) continue;
@@ -44,17 +64,20 @@ export async function checkRows(tenant, rows, isLatest) {
   }
   // The node refuses a whole batch if the user may not make one of its claims.
   for (const row of claims.filter(followHolder)) {
-    const role = row.body.router || row.body.inDhcpRange ? "operator" : "user";
-    if (!hasRole(role, tenant, nearestPool(row))) settle(row, "refused", `It needs the role ${role} in ${row.body.pool}.`);
+    const { router, inDhcpRange, exported, pool } = row.body;
+    const role = router || inDhcpRange || exported ? "operator" : "user";
+    if (!hasRole(role, tenant, nearestPool(row))) settle(row, "refused", `It needs the role ${role} in ${pool.name ?? pool}.`);
   }
-  for (const some of inParts(claims.filter((row) => followHolder(row) && row.body.cidr))) {
-    if (!isLatest()) return;
-    let clashes = await sendClaims(tenant, some, DRY_RUN);
-    for (const row of clashes) row.notes.push(row.detail ?? "");
-    // First with the address, and then with the VRF too.
-    for (let attempt = 0; attempt < 2; attempt++) {
-      for (const row of clashes) qualifyName(settle(row, "new"));
-      clashes = await sendClaims(tenant, clashes, DRY_RUN);
+  // A claim that another row lists is neither moved nor renamed.
+  const listed = new Set(rows.flatMap(({ body, network }) => (network ? [] : [body.name, `${body.pool} ${body.cidr}`])));
+  for (const some of inParts(claims.filter((row) => followHolder(row) && row.body.cidr)))
+    if (isLatest()) await checkClaims(tenant, some, listed, updates);
+  for (const row of rows.filter((it) => updates && it.state === "different" && it.update)) {
+    try {
+      if (isLatest()) await sendUpdate(tenant, settle(row, "outdated"), DRY_RUN);
+    } catch (error) {
+      if (isTemporary(problemOf(error))) throw error;
+      settle(row, "refused", explain(problemOf(error)));
     }
   }
   const unplaced = claims.filter((row) => isPending(row) && !row.body.cidr);
@@ -67,18 +90,19 @@ export async function checkRows(tenant, rows, isLatest) {
 }
 
 /**
- * Creates the pending rows. It stops at a request without an answer, since the others would each wait for the same timeout.
+ * Creates or updates the pending rows. It stops at a request without an answer, since the others would each wait for the same timeout.
  * @param {string} tenant
  * @param {Row[]} rows
  * @param {() => void} onProgress
  */
 export async function addRows(tenant, rows, onProgress) {
-  const { pools, ranges, claims } = byKind(rows);
-  for (const step of [...[...pools, ...ranges].map((row) => [row]), ...inParts(claims)]) {
+  const { pools, ranges, outdated, claims } = byKind(rows);
+  for (const step of [...[...pools, ...ranges, ...outdated].map((row) => [row]), ...inParts(claims)]) {
     const some = step.filter(followHolder);
     const [row] = some;
     try {
-      if (row?.network) await addPool(tenant, row);
+      if (row?.update) await sendUpdate(tenant, row, {}).then(() => settle(row, "updated"));
+      else if (row?.network) await addPool(tenant, row);
       else if (row?.kind === "DHCP range") await addRange(tenant, row, {}).then(() => settle(row, "added"));
       else await sendClaims(tenant, some, {});
     } catch (error) {
@@ -97,7 +121,7 @@ export async function addRows(tenant, rows, onProgress) {
  * Free blocks of a pool, or the reasons why there are none. Pools have no batch, so reservations stand in for them.
  * @type {(tenant: string, pool: string, taken: ip.Prefix[], lengths: number[]) => Promise<(ip.Prefix | string)[]>}
  */
-export async function findFree(tenant, pool, taken, lengths) {
+async function findFree(tenant, pool, taken, lengths) {
   const results = await claimBatch(tenant, placeholders(pool, taken, lengths), DRY_RUN);
   return results
     .slice(taken.length)
@@ -123,11 +147,12 @@ function blocksIn(text) {
 
 /** @param {Row[]} rows */
 function byKind(rows) {
-  const pending = rows.filter(isPending);
+  const pending = rows.filter((row) => isPending(row) && !row.update);
   return {
+    outdated: rows.filter((row) => isPending(row) && row.update),
     pools: pending.filter(({ network }) => network).sort(creationOrder),
     ranges: pending.filter(({ kind }) => kind === "DHCP range"),
-    claims: pending.filter(({ kind }) => kind === "host" || kind === "block"),
+    claims: pending.filter(({ kind }) => kind === "host" || kind === "block" || kind === "reservation"),
   };
 }
 
@@ -152,7 +177,9 @@ async function checkPool(tenant, row) {
   const [{ inside }, body] = [row, { ...row.body }];
   if (inside?.row) {
     body.parent = nearestPool(row);
-    if (!body.parent) Object.assign(body, { cidr: undefined, cidrs: [body.cidr], space: inside.space });
+    if (!body.parent) Object.assign(body, { cidr: undefined, cidrs: body.cidrs ?? [body.cidr], space: inside.space });
+    if (!body.parent) body.owner = body.keepEmptySeconds = body.carvedFor = undefined;
+    body.resolvedCidrs = undefined;
     body.labels = { ...body.labels, vlan: undefined };
   }
   if (inside?.row || body.vlan?.sameAs) body.vlan = undefined;
@@ -184,11 +211,64 @@ async function addRange(tenant, { body: { pool, cidr } }, query) {
 }
 
 /**
- * Sets the state of each row from its result. Returns the rows whose name another address has.
+ * Edits, moves and renames the object of a row. Each request is refused if somebody has changed the object since the preview.
+ * @type {(tenant: string, row: Row, query: Query) => Promise<void>}
+ */
+async function sendUpdate(tenant, { update, network, inside, state }, query) {
+  if (!update) return;
+  const { name, revision, patch, move, newName } = update;
+  const path = tenantPath(tenant, network ? "pools" : "claims", name);
+  /** @type {(step: "patch" | "move" | "newName", request: Omit<import("../state/api.js").Request, "query">) => Promise<void>} */
+  const send = async (step, request) => {
+    const { status } = await decode(await open({ method: "POST", ...request, query }));
+    // After a lost answer, only the remaining steps are sent again.
+    if (!query.dryRun) Object.assign(update, { [step]: undefined, generation: status?.generation });
+  };
+  // An edit whose answer was lost may have changed the revision itself.
+  const headers = state === "unknown" ? undefined : { "If-Revision": String(revision) };
+  if (patch) await send("patch", { method: "PATCH", path, headers, body: patch });
+  // A dry run cannot move a host into a subnet that does not exist yet.
+  if (move && !(query.dryRun && inside?.row))
+    await send("move", { path: `${path}/move`, body: { ...move, generation: update.generation } });
+  if (newName) await send("newName", { path: `${path}/rename`, body: { name: newName, generation: update.generation } });
+}
+
+/**
+ * Makes the dry run of some claims, and finds the claims that their rows would rename or move.
+ * @type {(tenant: string, rows: Row[], listed: Set<string>, updates: boolean) => Promise<void>}
+ */
+async function checkClaims(tenant, rows, listed, updates) {
+  const written = new Map(rows.map((row) => [row, row.body.name]));
+  const rivals = await sendClaims(tenant, rows, DRY_RUN);
+  const namesakes = [...rivals].filter(([row, { name }]) => name === row.body.name);
+  // In a sheet, a host whose name is taken gets the address appended, and then the VRF too.
+  let clashes = namesakes.map(([row]) => row).filter(({ cells }) => !cells);
+  for (const row of clashes) row.notes.push(row.detail ?? "");
+  for (let attempt = 0; attempt < 2; attempt++) {
+    for (const row of clashes) qualifyName(settle(row, "new"));
+    clashes = [...(await sendClaims(tenant, clashes, DRY_RUN))].flatMap(([row, { name }]) => (name === row.body.name ? row : []));
+  }
+  for (const [row, claim] of rivals) {
+    const { pool, allocatedCIDR } = claim.status;
+    const [before, after] = [allocatedCIDR, row.body.cidr].map(ip.prefix);
+    if (claim.name !== written.get(row)) {
+      if (!listed.has(claim.name)) compareClaim(row, claim);
+    } else if (before?.bits === after?.bits && before?.length === after?.length) {
+      row.mayMove = row.state === "new" && !listed.has(`${pool} ${allocatedCIDR}`);
+      if (!row.cells && !(row.mayMove && updates)) continue;
+      Object.assign(row, { notes: row.cells ? row.notes : [], body: { ...row.body, name: claim.name } });
+      compareClaim(row, claim);
+    }
+  }
+}
+
+/**
+ * Sets the state of each row from its result.
  * @param {string} tenant
  * @param {Row[]} rows
  * @param {Query} query
  * @param {object[]} [before] Claims that come first in the batch.
+ * @returns {Promise<Rivals>}
  */
 async function sendClaims(tenant, rows, query, before = []) {
   // A role that is limited to pools may not name one that does not exist yet.
@@ -199,13 +279,34 @@ async function sendClaims(tenant, rows, query, before = []) {
       : row.body,
   );
   const results = await claimBatch(tenant, [...before, ...bodies], query);
-  const clashes = [];
+  /** @type {Rivals} */
+  const rivals = new Map();
+  /** @type {(name: string) => Promise<Claim | undefined>} A claim that an earlier row of the dry run has made does not exist. */
+  const read = async (name) => {
+    const response = await open({ path: tenantPath(tenant, "claims", name) });
+    return response.status === 404 ? undefined : decode(response);
+  };
   for (const [index, row] of rows.entries()) {
     const { status, body, problem, abridged } = results[before.length + index] ?? {};
-    if (problem?.code === "claim_mismatch" || status === 200) {
-      compareClaim(row, problem || abridged ? await get(tenantPath(tenant, "claims", row.body.name)) : body);
-      if (row.state === "refused") clashes.push(row);
+    const { held } = problem ?? {};
+    const isReleased = row.body.exported?.phase === "Released";
+    const isKnown = !isReleased && (problem?.code === "claim_mismatch" || status === 200);
+    /** @type {Claim | undefined} */
+    const claim = isKnown ? (problem || abridged ? await read(row.body.name) : body) : undefined;
+    if (isReleased && (status === 200 || held)) {
+      settle(row, held && held.phase !== "Released" ? "skipped" : row.state === "unknown" ? "added" : "unchanged");
+    } else if (claim) {
+      const { allocatedCIDR, pool } = claim.status;
+      const isInPool = JSON.stringify(pool) === JSON.stringify(row.body.pool);
+      if (isInPool && (row.body.cidr ?? allocatedCIDR) === allocatedCIDR) compareClaim(row, claim);
+      else {
+        const place = typeof pool === "string" && !isInPool ? ` in ${pool}` : "";
+        rivals.set(settle(row, "refused", `${claim.name} already has ${ip.short(allocatedCIDR)}${place}.`), claim);
+      }
     } else if (problem) {
+      const isExact = query.dryRun && held?.claim && held.cidr === row.body.cidr && held.phase !== "Released";
+      const holder = isExact ? await read(held.claim ?? "") : undefined;
+      if (holder && holder.status.allocatedCIDR === row.body.cidr) rivals.set(row, holder);
       // In a pool that does not exist yet, a dry run can only check the fields and the name.
       if (!query.dryRun || !row.inside?.row || problem.fields?.length) settleRefusal(row, problem);
     } else {
@@ -213,7 +314,7 @@ async function sendClaims(tenant, rows, query, before = []) {
       settle(row, query.dryRun ? "new" : "added");
     }
   }
-  return clashes;
+  return rivals;
 }
 
 /**
@@ -227,27 +328,14 @@ async function claimBatch(tenant, claims, query) {
 }
 
 /**
- * Compares a row with the claim that has its name. The API does not compare notes and labels.
- * @type {(row: Row, claim: Claim) => Row}
- */
-function compareClaim(row, { name, owner, description, labels = {}, status: { allocatedCIDR, pool } }) {
-  const { body } = row;
-  if (body.pool !== pool || (body.cidr && body.cidr !== allocatedCIDR)) {
-    const place = typeof pool === "string" && pool !== body.pool ? ` in ${pool}` : "";
-    return settle(row, "refused", `${name} already has ${ip.short(allocatedCIDR)}${place}.`);
-  }
-  body.cidr = allocatedCIDR;
-  return settleExisting(row, [
-    ["owner", body.owner, owner],
-    ["note", body.description, description],
-    ...Object.entries(body.labels).map(([key, value]) => /** @type {[string, string, unknown]} */ ([key, value, labels[key]])),
-  ]);
-}
-
-/**
- * A value that the node cannot store must be corrected first. So must a range, whose free addresses would stay unrecorded.
+ * Makes a row unclear if it has an invalid value. So too a refused subnet or range: its addresses would stay free, whereas
+ * `ipamctl import` reserves them.
  * @type {(row: Row, problem: Problem) => void}
  */
 function settleRefusal(row, problem) {
-  settle(row, problem.fields?.length || row.kind === "block" ? "unclear" : "refused", explain(problem));
+  settle(
+    row,
+    problem.fields?.length || (row.kind !== "host" && problem.status !== 403) ? "unclear" : "refused",
+    explain(problem),
+  );
 }

@@ -4,7 +4,8 @@
 
 import { h, patch } from "../lib/dom.js";
 import { plural } from "../lib/format.js";
-import { findProblem, HEADER_ROWS_MAX, has, MEANINGS, proposeColumns } from "../sheet/columns.js";
+import { HEADER_ROWS_MAX, has, MEANINGS, proposeColumns } from "../sheet/columns.js";
+import { findProblem } from "../sheet/layout.js";
 import { labelKey } from "../sheet/words.js";
 
 const ROWS_SHOWN = 30;
@@ -18,46 +19,23 @@ export function sheetSection(sheet) {
   const included = h("input", { type: "checkbox", checked: sheet.isIncluded, "aria-label": `Import ${name}` });
   const candidates = grid.rows.slice(0, HEADER_ROWS_MAX).map(({ number }) => [String(number), `Row ${number}`]);
   const header = select([["0", "None"], ...candidates], String(sheet.header));
-  const holds = select(
-    [
-      ["", "Subnets"],
-      ["subnets", "Sites"],
-    ],
-    sheet.holds,
-  );
-  const [site, space] = [
-    h("input", { value: sheet.site, placeholder: "optional" }),
-    h("input", { value: sheet.space, placeholder: "optional" }),
-  ];
-  const labels = {
-    holds: h("label", {}, "List of", holds),
-    site: h("label", {}, "Site", site),
-    space: h("label", {}, "VRF", space),
-  };
-  const options = h("div", { class: "actions" }, !grid.isTyped && h("label", {}, "Headings", header), Object.values(labels));
+  const space = h("input", { value: sheet.space, placeholder: "optional" });
+  const spaceLabel = h("label", {}, "VRF", space);
+  const options = h("div", { class: "actions" }, !grid.isTyped && h("label", {}, "Headings", header), spaceLabel);
   const [size, remarks] = [h("span", { class: "muted" }), h("div")];
   const cells = h("div", { class: "sheet-cells", tabindex: 0, role: "group", "aria-label": "Cells" }, cellTable(sheet));
   const head = h("header", {}, h("label", {}, included, h("strong", {}, name), size), options);
   const section = h("section", { class: "sheet", "aria-label": name }, head, remarks, cells);
 
   function update() {
-    Object.assign(sheet, {
-      isIncluded: included.checked,
-      holds: holds.value,
-      site: site.value.trim(),
-      space: space.value.trim(),
-    });
-    options.hidden = cells.hidden = !sheet.isIncluded;
-    labels.holds.hidden = !sheet.holds && (!has(sheet, "network") || has(sheet, "holds", "cidr"));
-    labels.site.hidden = !sheet.site && (has(sheet, "site") || Boolean(sheet.holds));
-    labels.space.hidden = !sheet.space && has(sheet, "space");
+    Object.assign(sheet, { isIncluded: included.checked, space: space.value.trim() });
+    options.hidden = cells.hidden = !sheet.isIncluded || sheet.isExport;
+    spaceLabel.hidden = has(sheet, "space");
     const rows = grid.rows.filter(({ number }) => number > sheet.header).length;
-    size.textContent = `${plural(rows, "row")}${grid.isHidden ? ", hidden in the workbook" : ""}`;
+    size.textContent = `${sheet.isExport ? "An export of ipamd" : plural(rows, "row")}${grid.isHidden ? ", hidden in the workbook" : ""}`;
     const problem = sheet.isIncluded && findProblem(sheet)?.text;
-    const isBare = sheet.isIncluded && !problem && !has(sheet, "cidr", "network", "first", "mask");
-    const bare = sheet.holds
-      ? "A site is a block of addresses, so it needs a column with its CIDR. Without one, the subnets keep their site as a label."
-      : "No column has addresses or subnets.";
+    const isBare = sheet.isIncluded && !sheet.isExport && !problem && !has(sheet, "cidr", "network", "first");
+    const bare = "No column has addresses or subnets.";
     patch(remarks, problem && h("p", { class: "callout bad" }, problem), isBare && h("p", { class: "callout warning" }, bare));
   }
   header.addEventListener("input", () => {
@@ -117,7 +95,10 @@ function columnHead(column) {
     head.dataset.meaning = field.value;
     field.ariaInvalid = String(!field.value);
   }
-  head.addEventListener("input", update);
+  head.addEventListener("input", () => {
+    column.isChosen = true;
+    update();
+  });
   update();
   return head;
 }

@@ -4,18 +4,37 @@
 
 export const SEPARATORS = { "\t": "Tab", ";": "Semicolon", ",": "Comma", "|": "Vertical bar", " ": "Spaces" };
 const SEPARATOR_LINE = /^"?sep=(.)"?[\t;,]*\n/i;
-const GUARD = /^'(?=\s*[=+\-@＝＋－＠]|[\t\r\n])/;
+const FORMULA = /^(\s*[=+\-@＝＋－＠]|[\t\r\n'])/;
+const MONTHS = "january february march april may june july august september october november december".split(" ");
 
 /**
  * One CSV record (RFC 4180). A cell that a spreadsheet could evaluate as a formula gets a leading apostrophe.
  * @param {(string | number | undefined)[]} cells
+ * @param {boolean[]} [isText] The cells that also get one if a spreadsheet could take them for a number or a date.
  */
-export function record(cells) {
-  const quoted = cells.map((cell) => {
-    const text = String(cell ?? "").replace(/^(?=\s*[=+\-@＝＋－＠]|[\t\r\n])/, "'");
-    return `"${text.replaceAll('"', '""')}"`;
+export function record(cells, isText = []) {
+  const quoted = cells.map((cell, index) => {
+    const text = String(cell ?? "");
+    const guard = FORMULA.test(text) || (isText[index] && mayBeConverted(text)) ? "'" : "";
+    return `"${guard}${text.replaceAll('"', '""')}"`;
   });
   return `${quoted.join(",")}\r\n`;
+}
+
+/**
+ * Whether a spreadsheet may save a text in another spelling, as it does with `007`, `1-9` and `true`. The rule is that of
+ * ctl/import/src/text/formula_escape.rs.
+ * @param {string} cell
+ */
+function mayBeConverted(cell) {
+  if (/^\d*$/.test(cell)) return cell.length > 11 || /^0./.test(cell);
+  const text = cell.trim().toLowerCase();
+  if (text === "true" || text === "false") return true;
+  const numbers = text.match(/\d+/g)?.length ?? 0;
+  if (numbers === 0 || numbers > (text.includes(":") ? 7 : 3) || text.includes("::")) return false;
+  return (text.match(/[^\d .,/:+%()$€£¥-]+/g) ?? []).every(
+    (word) => (word.length > 2 && MONTHS.some((it) => it.startsWith(word))) || (/^\d/.test(text) && /^(e|am|pm|t|z)$/.test(word)),
+  );
 }
 
 /**
@@ -82,7 +101,8 @@ export function readRows(text, separator, limit) {
     for (let isLast = false; !isLast; ) {
       const [, quoted, plain = "", after] = cell.exec(text) ?? [];
       const value = (quoted?.replaceAll('""', '"') ?? plain).replace(/[\u200b\u200e\u200f\ufeff]/g, "");
-      cells.push(value.replace(GUARD, "").trim());
+      const isGuarded = value.startsWith("'") && (FORMULA.test(value.slice(1)) || mayBeConverted(value.slice(1)));
+      cells.push(value.slice(Number(isGuarded)).trim());
       isLast = !after || after === "\n";
     }
     // A rule under the headings, as in Markdown, counts as empty.

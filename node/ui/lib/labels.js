@@ -2,8 +2,6 @@
 
 /** @import {Labels} from "../types.js" */
 
-import { labelKey, meaningOf } from "../sheet/words.js";
-
 /** `key=value` as a whole word. Either side may be quoted, with a quote inside it doubled. */
 const TERM = /(?<!\S)("(?:[^"]|"")*"|[^\s="]+)=("(?:[^"]|"")*"|\S*)(?!\S)/g;
 
@@ -61,24 +59,4 @@ export function labelFilter(query, keys) {
 /** @param {string} text */
 function unquoted(text) {
   return (/^".*"$/s.test(text) ? text.slice(1, -1).replaceAll('""', '"') : text).toLowerCase();
-}
-
-/**
- * Adds a CSV column for each label. A key that would pass for another heading, also in an import, is written `label:KEY`.
- * @template {{labels?: Labels}} Row
- * @param {Record<string, (row: Row) => string | number | undefined>} columns
- * @param {string[]} keys
- * @returns {Record<string, (row: Row) => string | number | undefined>}
- */
-export function withLabelColumns(columns, keys) {
-  const plain = (/** @type {string} */ text) => text.toLowerCase().replace(/[\s_-]/g, "");
-  const taken = new Set(Object.keys(columns).map(plain));
-  /** @param {string} key */
-  function heading(key) {
-    const isReadBack = ["", `label:${key}`].includes(meaningOf(key)) && labelKey(key) === key;
-    // An object lists numeric keys first.
-    return isReadBack && !taken.has(plain(key)) && !/^\d+$/.test(key) ? key : `label:${key}`;
-  }
-  const added = keys.map((key) => [heading(key), (/** @type {Row} */ row) => labelOf(row.labels, key)]);
-  return { ...columns, ...Object.fromEntries(added) };
 }

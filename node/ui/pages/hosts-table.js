@@ -16,12 +16,11 @@ import { descendants, pools, poolsAt } from "../state/pools.js";
 import { currentRoute } from "../state/route.js";
 import { hasRole } from "../state/session.js";
 import { NOTE, textColumn } from "../widgets/chosen-columns.js";
-import { records } from "../widgets/export-menu.js";
 import { blockLink, button, poolLink } from "../widgets/parts.js";
 import { sortedTable } from "../widgets/sorted-table.js";
 import { claimActions } from "./claim-actions.js";
 import { snapshotOf } from "./claim-rows.js";
-import { hostsSheet } from "./readable-csv.js";
+import { hostsSheet } from "./exports.js";
 import { siteScope } from "./site-scope.js";
 
 /** A list that took more requests is read again only on demand. */
@@ -49,22 +48,6 @@ const COLUMNS = [
   textColumn("owner", "Owner", (host) => host.owner, "word"),
   NOTE,
 ];
-
-/** @type {Record<string, (host: Host) => string | undefined>} ipamd's own format, which `ipamctl import` reads. */
-const NATIVE_COLUMNS = {
-  cidr: (host) => host.status.allocatedCIDR,
-  name: (host) => host.name,
-  "dns-name": (host) => host.dnsName,
-  mac: (host) => host.mac,
-  pool: (host) => host.poolName,
-  vlan: (host) => vlanOfHost(host)?.toString(),
-  owner: (host) => host.owner,
-  description: (host) => host.description,
-  labels: ({ labels = {} }) => (Object.keys(labels).length > 0 ? JSON.stringify(labels) : undefined),
-  purpose: (host) => host.purpose,
-  isRouter: (host) => (host.router ? "true" : undefined),
-  inDhcpRange: (host) => (host.inDhcpRange ? "true" : undefined),
-};
 
 /** @type {WeakMap<Host, Snapshot>} The selection compares snapshots by identity. */
 const snapshots = new WeakMap();
@@ -146,7 +129,6 @@ export function hostsTable(tenant, site) {
     },
     exports: {
       "Hosts (CSV)": async (rows, params) => [scope.file(params, "hosts"), hostsSheet(rows)],
-      "For ipamctl import": async (rows, params) => [scope.file(params, "hosts-ipamctl"), records(NATIVE_COLUMNS, rows)],
     },
   });
   return table;

@@ -14,12 +14,10 @@ import { isNearlyFull, parentOf, siteOf } from "../state/pools.js";
 import { href } from "../state/route.js";
 import { hasRole } from "../state/session.js";
 import { NOTE, textColumn } from "../widgets/chosen-columns.js";
-import { records } from "../widgets/export-menu.js";
 import { badge, button, meter, poolLink } from "../widgets/parts.js";
 import { refusal, sortedTable } from "../widgets/sorted-table.js";
-import { gateways, siteSheet, subnetsSheet, usage } from "./readable-csv.js";
+import { gateways, siteSheet, subnetsSheet, usage } from "./exports.js";
 import { siteScope } from "./site-scope.js";
-import { subnetColumns } from "./subnets-csv.js";
 
 /** @type {Column<Pool>[]} */
 const COLUMNS = [
@@ -83,12 +81,8 @@ export function subnetsTable(tenant, site) {
       async "Subnets with their hosts (CSV)"(rows, params) {
         const { hosts, missing } = await readHosts(tenant, scope.resolve(params).tops);
         if (missing) throw refusal(missing);
-        return [scope.file(params, "subnets-and-hosts"), siteSheet(rows, hosts)];
+        return [scope.file(params, "subnets-and-hosts"), await siteSheet(tenant, rows, hosts)];
       },
-      "For ipamctl import": async (rows, params) => [
-        scope.file(params, "subnets-ipamctl"),
-        records(subnetColumns(rows, usage), rows),
-      ],
     },
   });
 }

@@ -5,7 +5,10 @@ import { CELL_LENGTH_MAX } from "./limits.js";
 
 /** @typedef {{first: ip.Prefix, last: ip.Prefix, length?: number}} Span Its ends are single addresses. `length` is its mask. */
 
+/** The shortest mask that names a subnet. ipamctl takes a shorter mask for a placeholder. */
+export const MASK_LENGTH_MIN = 8;
 const ITEM = /^([\da-f.:]+)(?:(?:-|–|—|to )([\da-f.:]+))?(?:(?:\/|\b (?=255\.))([\d.]+))?$/i;
+const MENTION = /(?<!\d)\d+(\.[\dx*]+){3,}|(?<![\w.])\.\d{1,3}(?!\d)|(?<![\da-f])[\da-f]{0,4}(:[\da-f]{0,4}){2,}/gi;
 
 /**
  * The addresses, networks and ranges of a cell; none if it has anything else.
@@ -88,22 +91,23 @@ export function spanText(span) {
 }
 
 /**
- * The addresses and CIDRs in free text.
+ * The parts of a text that may be addresses, even mistyped ones or last octets such as `.5`.
  * @param {string} text
+ * @returns {string[]}
  */
 export function mentionsIn(text) {
-  return (text.match(/\b\d{1,3}(\.\d{1,3}){3}(\/\d+)?|\b[\da-f]{1,4}:[\da-f:]{2,}(\/\d+)?/gi) ?? []).filter(isAddresses);
+  const found = text.slice(0, CELL_LENGTH_MAX + 1).match(MENTION) ?? [];
+  return found.filter((it) => !it.includes(":") || it.includes("::") || it.split(":").length === 8);
 }
 
 /**
- * The addresses and ranges of a pool's setting, or undefined if the text has anything else. Up to a /24, last octets suffice.
+ * The addresses and ranges of a pool's setting, or undefined if the text has anything else. In a /24 or smaller `block`, `.1` and
+ * `100-199` suffice.
  * @param {string} text
- * @param {ip.Prefix} block
+ * @param {ip.Prefix} [block]
  */
 export function readSetting(text, block) {
-  const start = block.bits === 32 && block.length >= 24 && ip.address(block).replace(/\d+$/, "");
-  const spans = text
-    .split(/\s*[,;\n]\s*|(?<=[\da-f]) +(?=[\da-f])/i)
-    .map((item) => readSpans(start ? item.replace(/^\.?(?=\d{1,3}( ?[-–]|$))/, start) : item)[0]);
-  return spans.every((span) => span !== undefined) ? spans : undefined;
+  const start = block?.bits === 32 && block.length >= 24 && ip.address(block).replace(/\d+$/, "");
+  const spans = readSpans(start ? text.replace(/^\.(?=\d{1,3}$)|^\.?(?=\d{1,3} ?[-–] ?\.?\d{1,3}$)/, start) : text);
+  return spans.length > 0 && spans.every(({ length }) => length === undefined) ? spans : undefined;
 }

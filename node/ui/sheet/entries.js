@@ -1,20 +1,33 @@
-// Reads the networks, hosts and ranges of a sheet. Every row gives an entry, or a reason why it gives none.
+// Reads the networks, hosts and ranges of a plain table. Every row gives an entry, or a reason why it gives none.
+//
+// A row is read only if `ipamctl import` reads it the same way. Any other row is unclear, and stops the import. In particular,
+// that is every row with an address in a cell that the console would not use.
 
-/** @import {Entry, Grid, Origin, Row, Setting, Sheet} from "./types.js" */
+/** @import {Span} from "./addresses.js" */
+/** @import {Column, Entry, Grid, Origin, Row, Setting, Sheet} from "./types.js" */
 
+import { parseDnsName } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
 import { isAddresses, isRange, isSize, mentionsIn, networkOf, readMask, readSpans } from "./addresses.js";
-import { has } from "./columns.js";
+import { ADDRESS_MEANINGS, has, isOldExport } from "./columns.js";
 import { CELL_LENGTH_MAX } from "./limits.js";
-import { hasValue, nameFrom, saysDhcp, saysFree } from "./words.js";
+import { hasValue, isFreeText, meaningOf, nameFrom, plain, saysFree } from "./words.js";
 
-/** @typedef {{title: string, meaning: string, text: string}} Cell */
+/** @typedef {Column & {text: string}} Cell */
 /** @typedef {{state: "skipped" | "unclear", detail: string}} Reason */
+/** @typedef {{spans: Span[], blocks: ip.Prefix[]}} Addresses What a row has under Address, and under Subnet. */
 
 /** @type {Setting[]} */
-export const SETTINGS = ["gateway", "vlan", "vlan-domain", "vlan-ranges", "nameservers", "dhcp-range", "site"];
+const SETTINGS = ["gateway", "vlan", "vlan-domain", "vlan-ranges", "nameservers", "dhcp-range"];
 /** Words such as "DHCP" and "Total: 45" are no attempt at an address. */
-const ATTEMPT = /\d[.,]\d|:.*:|\/\d|^[^\p{L}\d]*\d[^\p{L}]*$|\dE\+|^#N\/A|^\d+-\p{L}{3}$/u;
+const ATTEMPT = /\d[.,]\d|:.*:|\/\d|^[^\p{L}]*\p{N}[^\p{L}]*$|\dE\+|^\d+[- ]\p{L}{3,}$|^\p{L}{3,}-\d+$/u;
+/** These labels say where a network is, and not that its address is in use. */
+const LOCATION = /^(vlan|site|label:(location|building|floor))$/;
+/** Under such a heading, ipamctl stops at any two numbers that could be the ends of a range. */
+const RANGE_HEADING = /^(?!vlan).*(range|bereich|plage|rango|pool|scope|dhcp|dynamic|reserv|exclu)/i;
+const RANGE_END = /\b(start|begin|first|from|min|von|anfang|erste|end|stop|last|to|max|bis|ende|letzte)\b/i;
+/** ipamctl shortens a longer name. */
+const NAME_LENGTH_MAX = 200;
 
 /** @type {(detail: string) => Reason} */
 const skipped = (detail) => ({ state: "skipped", detail });
@@ -23,66 +36,52 @@ const unclear = (detail) => ({ state: "unclear", detail });
 
 /**
  * @param {Sheet} sheet
+ * @param {boolean} [addsColumns] Whether the columns that ipamctl leaves out count.
  * @returns {(Entry | Row)[]}
  */
-export function readEntries(sheet) {
-  const { grid, header, columns } = sheet;
+export function readEntries(sheet, addsColumns) {
+  const { grid, header } = sheet;
   const headings = grid.rows.find(({ number }) => number === header)?.cells;
-  const used = columns.filter(({ meaning }) => meaning !== "unused");
-  /** @type {(row: Grid["rows"][number], origin: Origin) => Entry[] | Reason} */
+  const columns = sheet.columns
+    .filter(({ meaning, isChosen }) => meaning !== "unused" || !isChosen)
+    .map((column) => ({ ...column, extra: (addsColumns && !column.isChosen && column.extra) || undefined }));
+  /** @type {(row: Grid["rows"][number], origin: Origin) => (Entry | Reason)[] | Reason} */
   function read({ number, cells }, origin) {
-    if (number < header) return readTitle(sheet, origin, cells.join(" "));
-    // The name of a sheet cannot have a slash.
-    if (number === header) return titleSubnet(sheet, origin, grid.name.replace(/(?<=(\.\d+){3})[ _-](?=\d+\b(?!\.))/, "/"));
+    if (number < header) return skipped("It is above the headings.");
+    if (number === header) return [];
     if (String(cells) === String(headings)) return skipped("It repeats the headings.");
     if (grid.separator && headings && cells.findLastIndex(Boolean) >= headings.length)
       return unclear("It has more cells than headings. Put text that contains the separator in quotes.");
-    const filled = used
-      .map((column) => ({ ...column, text: withoutBrackets(column.meaning, cells[column.index]) }))
-      .filter(({ text }) => hasValue(text));
-    return findDamage(filled, grid.separator) ?? readRow(sheet, origin, filled);
+    const all = columns.map((column) => ({ ...column, text: cells[column.index] ?? "" }));
+    const filled = all.filter(({ text }) => hasValue(text));
+    return findDamage(all, grid.separator) ?? readRow(sheet, origin, filled);
   }
   return grid.rows.flatMap((row) => {
     const origin = { sheet: grid.name, number: row.number };
-    const found = read(row, origin);
     const shown = row.cells.filter(Boolean).join(", ").slice(0, 200);
-    return /** @type {(Entry | Row)[]} */ (Array.isArray(found) ? found : [{ origin, ...found, notes: [shown], body: {} }]);
+    return [read(row, origin)].flat().map((it) => ("state" in it ? { origin, ...it, notes: [shown], body: {} } : it));
   });
 }
 
 /**
  * A subnet that has no row of its own.
- * @param {Pick<Entry, "origin" | "space" | "subnetName">} source
+ * @param {Entry} source
  * @param {ip.Prefix} block
  * @param {string} note
  * @returns {Entry}
  */
-export function impliedSubnet({ origin, space, subnetName }, block, note) {
-  const empty = { subnetName: "", holds: "", owner: "", description: "", labels: {}, settings: {}, columns: [] };
-  return { ...empty, origin, space, kind: "pool", block, name: subnetName, isImplied: true, notes: [note] };
-}
-
-/** @type {(sheet: Sheet, origin: Origin, text: string) => Entry[] | Reason} */
-function readTitle(sheet, origin, text) {
-  if (mentionsIn(text).length === 0) return skipped("It is above the headings.");
-  const entries = titleSubnet(sheet, origin, text);
-  return entries.length > 0 ? entries : unclear("It has an address, but is above the headings.");
-}
-
-/** @type {(sheet: Sheet, origin: Origin, text: string) => Entry[]} */
-function titleSubnet(sheet, origin, text) {
-  const [block, ...more] = mentionsIn(text).flatMap(readSpans).map(networkOf);
-  if (!block || more.length > 0) return [];
-  const subnetName = sheet.grid.name.replace(/\d+(\.\d+){3}([ _-]\d+)?/, "").trim();
-  const note = `Only the CIDR is read from the title "${text.trim().slice(0, 200)}".`;
-  return [impliedSubnet({ origin, space: has(sheet, "space") ? "" : spaceFrom(sheet.space), subnetName }, block, note)];
+export function impliedSubnet({ origin, space }, block, note) {
+  const empty = { name: "", dnsName: "", holds: "", owner: "", description: "", labels: {}, settings: {} };
+  return { ...empty, origin, space, kind: "pool", block, isImplied: true, notes: [note] };
 }
 
 /** @type {(cells: Cell[], separator?: string) => Reason | undefined} */
 function findDamage(cells, separator) {
-  for (const { title, text } of cells) {
-    if (text.length > CELL_LENGTH_MAX) return unclear(`${title} has more than ${CELL_LENGTH_MAX} characters.`);
-    if (/^#[A-Z/0]+[!?]$/.test(text)) return unclear(`${title} has the error ${text}`);
+  for (const { title, meaning, text } of cells) {
+    const limit = meaning === "name" ? NAME_LENGTH_MAX : CELL_LENGTH_MAX;
+    if (text.length > limit) return unclear(`${title} has more than ${limit} characters.`);
+    if (/^#[A-Z/0]+[!?]$|^Err:/.test(text) || (text === "#N/A" && ADDRESS_MEANINGS.includes(meaning)))
+      return unclear(`${title} has the error ${text}`);
     // A stray quote, as in "19 inch, takes in the rows up to the next one.
     const lines = separator && !isAddresses(text) ? text.split("\n").slice(1) : [];
     const enclosed = lines.flatMap((line) => line.split(separator ?? "")).find(isAddresses);
@@ -90,131 +89,256 @@ function findDamage(cells, separator) {
   }
 }
 
-/** @type {(sheet: Sheet, origin: Origin, cells: Cell[]) => Entry[] | Reason} */
+/** @type {(sheet: Sheet, origin: Origin, cells: Cell[]) => (Entry | Reason)[] | Reason} */
 function readRow(sheet, origin, cells) {
   const details = () => readDetails(sheet, origin, cells);
-  const { name, description, owner, holds, labels } = details();
-  const [[state = ""], [mask = ""], [space = sheet.space]] = [texts(cells, "state"), texts(cells, "mask"), texts(cells, "space")];
-  const range = [...new Set([...texts(cells, "first"), ...texts(cells, "last")])].join("-");
-  const addresses = [...texts(cells, "cidr"), range].filter((text) => ATTEMPT.test(text));
-  const networks = texts(cells, "network").filter((text) => ATTEMPT.test(text));
-  const free = [state, owner ? "" : name || description].find(saysFree);
-  if (free) return skipped(`It says "${free}".`);
+  const { name, holds, labels } = details();
+  const [space = sheet.space] = texts(cells, "space");
+  const [size = ""] = texts(cells, "network");
   if (!["", "subnets", "hosts"].includes(holds)) return unclear(`A network holds "subnets" or "hosts", not "${holds}".`);
-  if (space && !nameFrom(space)) return unclear(`The VRF "${space}" needs a name with Latin letters or digits.`);
-  const length = readMask(mask);
-  if (mask && !(Number(length) <= 128)) return unclear(`"${mask}" is not a mask.`);
-  const all = [...addresses, ...networks];
-  const size = all.length === 0 && !has(sheet, "cidr") ? length : isSize(String(all)) && readMask(String(all));
-  if (size) return [{ ...details(), kind: "pool", size }];
-  const unread = all.find((text) => !isAddresses(text));
-  if (unread) return unclear(`"${unread}" is not an address, a CIDR or a range.`);
-
-  // In a dual-stack row, the mask is that of one family.
-  const isDual = new Set(all.flatMap(readSpans).map(({ first }) => first.bits)).size > 1;
-  const maskOf = (/** @type {ip.Prefix} */ { bits }) => (!isDual || (bits === 128) === Number(length) > 32 ? length : undefined);
-  const [spans = [], stated = []] = [addresses, networks].map((some) =>
-    some.flatMap(readSpans).map((span) => ({ ...span, length: span.length ?? maskOf(span.first) })),
-  );
-  if ([...spans, ...stated].some(({ first, length }) => (maskOf(first) ?? length) !== length || Number(length) > first.bits))
-    return unclear(`The mask ${mask} does not fit ${all.join(", ")}.`);
-  const blocks = stated.flatMap((span) => (span.length === span.first.bits ? span.first : (networkOf(span) ?? [])));
-  if (blocks.length < stated.length) return unclear(`"${networks.join(", ")}" is not a network address with its length.`);
-  const families = [...spans, ...stated].map(({ first }) => first.bits);
-  const settings = ["gateway", "dhcp-range", "dhcp-first"].flatMap((meaning) => texts(cells, meaning));
-  const foreign = settings.find((text) => readSpans(text).some(({ first }) => !families.includes(first.bits)));
-  if (foreign && families.length > 0) return unclear(`The row has no network of the family of "${foreign}".`);
-  if (spans.length === 0) {
-    const stray =
-      blocks.length === 0 &&
-      cells.find(({ meaning, text }) => !SETTINGS.some((it) => it === meaning) && mentionsIn(text).length > 0);
-    if (stray && stray.meaning !== "mask") return unclear(`Its only address is under ${stray.title}.`);
-    if (texts(cells, "cidr").length > 0) return skipped("It has no address.");
-    if (blocks.length > 0) return blocks.map((block) => ({ ...details(), kind: "pool", block }));
-    if (!has(sheet, "cidr") && (holds || has(sheet, "network"))) return skipped("It has no CIDR.");
-    return name || labels.mac || labels["dns-name"] ? [details()] : skipped("It has no address.");
+  if (space && (!nameFrom(space) || [...space].some((it) => /\p{L}/u.test(it) && !nameFrom(it))))
+    return unclear(`The VRF "${space}" needs a name with Latin letters or digits.`);
+  if (sheet.grid.isTyped && isSize(size)) return [{ ...details(), kind: "pool", size: readMask(size) }];
+  if (!sheet.grid.isTyped && /^(next|same)/i.test(texts(cells, "vlan")[0] ?? ""))
+    return unclear('In a sheet, a VLAN is a number. For "next" and "same-as", type a line such as "voice /24 next".');
+  const addresses = readAddresses(sheet, cells);
+  if ("state" in addresses) return addresses;
+  const doubt = findUnusedAddress(sheet, cells, addresses);
+  if (doubt) return doubt;
+  const { spans, blocks } = addresses;
+  if (spans.length + blocks.length === 0) {
+    const octet = cells.find((cell) => mayBeOctet(cell, origin.number - sheet.header));
+    if (octet) return unclear(`It has no address, but ${octet.text} under ${octet.title} may be the last octet of one.`);
+    const isHost = !has(sheet, "network") || has(sheet, "cidr");
+    const wantsOne = isHost && texts(cells, "cidr").length === 0 && !findFreeWord(cells, false) && (name || labels.mac);
+    return wantsOne ? [details()] : skipped("It has no address.");
   }
-  if (range && blocks.length > 0 && !has(sheet, "cidr"))
-    return unclear("It has both a subnet and a range. Import the range's columns as DHCP start and end, or not at all.");
-  if (
-    !spans.some(isRange) &&
-    [name, description].some((text) => saysDhcp(text) && /start|begin|first|anfang|end|last/i.test(text))
-  )
-    return unclear("It may be one end of a range. Write the range in one cell, as FIRST-LAST.");
-  // People list unused addresses too.
-  const isBare = !name && !description && !owner && Object.keys(labels).length === 0;
-  if (isBare && has(sheet, "name", "label:dns-name") && !spans.some((span) => isRange(span) || networkOf(span)))
-    return skipped("It has only an address, so that is taken to be free.");
-  return placeSpans(spans, blocks, details);
+  const entries = placeSpans(sheet, cells, addresses, details);
+  if (!Array.isArray(entries)) return entries;
+  if (entries[0]?.kind === "pool") {
+    const state = findFreeWord(cells, true);
+    if (state && plain(state) === "available") return unclear('An "available" subnet may be unused, or in working order.');
+    return state ? skipped(`It says "${state}".`) : entries;
+  }
+  const reason = findReasonToSkip(sheet, cells);
+  if (reason?.state === "unclear") return reason;
+  return reason ? [reason, ...entries.map((entry) => ({ ...entry, isFree: true }))] : entries;
 }
 
 /**
- * @param {import("./addresses.js").Span[]} spans A row's addresses.
- * @param {ip.Prefix[]} blocks Its subnets.
- * @param {() => Entry} details
- * @returns {Entry[] | Reason}
+ * Whether a cell has a number up to 255 that no known column explains, and that does not just count the rows.
+ * @type {(cell: Cell, position: number) => boolean}
  */
-function placeSpans(spans, blocks, details) {
-  /** @type {Entry[]} */
-  const entries = [];
-  for (const span of spans) {
-    const { first, length = first.bits } = span;
-    // Both addresses of a point-to-point link are hosts.
-    const block = length < first.bits - 1 ? networkOf(span) : undefined;
-    const masked = !block && length < first.bits ? ip.resize(first, length) : undefined;
-    const stated = blocks.find((it) => ip.contains(it, first));
-    if (stated && masked && stated.length !== length) return unclear(`The mask /${length} does not fit ${ip.cidr(stated)}.`);
-    entries.push({ ...details(), subnet: stated ?? masked, ...(block ? { kind: "pool", block } : { span }) });
-  }
-  const stray = blocks.find((block) => !entries.some(({ subnet }) => subnet === block));
-  return stray ? unclear(`Its address is not in ${ip.cidr(stray)}.`) : entries;
+function mayBeOctet({ meaning, isChosen, text }, position) {
+  const number = Number(/^(\d{1,3})( ?[-–] ?\d{1,3})?$/.exec(text)?.[1]);
+  return !isChosen && (meaning === "unused" || meaning === "name") && number < 256 && number !== position;
 }
 
-/** @type {(sheet: Sheet, origin: Origin, cells: Cell[]) => Entry} */
-function readDetails(sheet, origin, cells) {
+/** @type {(sheet: Sheet, cells: Cell[]) => Addresses | Reason} */
+function readAddresses(sheet, cells) {
+  const [mask = ""] = texts(cells, "mask");
+  const length = readMask(mask);
+  if (mask && !(Number(length) <= 128)) return unclear(`"${mask}" is not a mask.`);
+  const range = [...new Set([...texts(cells, "first"), ...texts(cells, "last")])].join("-");
+  const written = [[...texts(cells, "cidr"), range].filter(Boolean), texts(cells, "network")];
+  const all = written.flat();
+  const unread = all.find((text) => !isAddresses(text) && (ATTEMPT.test(text) || mentionsIn(text)[0] || all.some(isAddresses)));
+  if (unread) return unclear(`"${unread}" is not an address, a CIDR or a range.`);
+  const pair = all.find((text) =>
+    [...text.matchAll(/\.(\d+) *\/ *(\d+)/g)].some(([, one, next]) => Number(one) + 1 === Number(next)),
+  );
+  // Beside other masks or subnets of that length, it is a length for ipamctl too.
+  if (pair && !isUsualLength(sheet, pair)) return unclear(`"${pair}" may be an address with its length, or two addresses.`);
+
+  const [own = [], stated = []] = written.map((some) => some.flatMap(readSpans));
+  // In a dual-stack row, the mask is that of IPv4.
+  const isDual = new Set([...own, ...stated].map(({ first }) => first.bits)).size > 1;
+  const maskOf = (/** @type {ip.Prefix} */ { bits }) => (isDual && bits === 128 ? undefined : length);
+  const misfit = [...own, ...stated].some((it) => {
+    const stands = it.length ?? maskOf(it.first);
+    return (maskOf(it.first) ?? stands) !== stands || Number(stands) > it.first.bits;
+  });
+  if (misfit || (mask && Math.max(own.length, stated.length) > 1 + Number(isDual)))
+    return unclear(`The mask ${mask} does not fit ${all.join(", ")}.`);
+  const masked = (/** @type {Span} */ span) => ({ ...span, length: span.length ?? maskOf(span.first) });
+  const blocks = stated.flatMap((span) => networkOf(masked(span)) ?? []);
+  if (blocks.length < stated.length) return unclear(`"${written[1]?.join(", ")}" is not a network address with its length.`);
+  return { spans: own.map(masked), blocks };
+}
+
+/**
+ * Whether another host of the sheet has the prefix length of `10.0.0.23/24`, and is in the same subnet.
+ * @type {(sheet: Sheet, text: string) => boolean}
+ */
+function isUsualLength({ grid }, text) {
+  const subnet = ip.parse(text);
+  const isNeighbor = (/** @type {string} */ cell) =>
+    cell !== text && cell.endsWith(`/${subnet?.length}`) && ip.parse(cell)?.first === subnet?.first;
+  return Boolean(subnet) && grid.rows.some(({ cells }) => cells.some(isNeighbor));
+}
+
+/**
+ * Finds an address that the console would keep as text or leave out. ipamctl reserves such an address, or stops at it.
+ * @type {(sheet: Sheet, cells: Cell[], addresses: Addresses) => Reason | undefined}
+ */
+function findUnusedAddress(sheet, cells, { spans, blocks }) {
+  const firsts = [...spans.map(({ first }) => first), ...blocks];
+  const [block] = [...blocks, ...spans.flatMap(({ first, length }) => (length ? ip.resize(first, length) : []))];
+  const broadcast = block && ip.address({ ...block, first: block.first + ip.size(block) - 1n });
+  const start = firsts[0]?.bits === 32 && ip.address(firsts[0]).split(".", 2);
+  for (const { title, meaning, text, isChosen } of cells) {
+    const isSetting = meaning === "gateway" || meaning.startsWith("dhcp-");
+    if (isSetting && firsts.length === 0 && /\d/.test(text)) return unclear(`Its only address is under ${title}.`);
+    if (isChosen || meaning === "mask" || ADDRESS_MEANINGS.includes(meaning)) continue;
+    if (/^dns|^nameserver/.test(plain(title)) && meaning === "unused" && isAddresses(text)) continue;
+    if (meaningOf(title) === "broadcast" && text === broadcast) continue;
+    // Generated names repeat the row's own address. In other sheets than exports, net-10.0.0.0-24 may end in a range.
+    const isOwn = (/** @type {string} */ it) =>
+      text.endsWith(`-${it}`) || (isOldExport(sheet) && new RegExp(`^(net|import)-${it}-\\d+$`).test(text));
+    const mention = mentionsIn(text).find((it) => !(firsts.some((first) => ip.address(first) === it) && isOwn(it)));
+    // A spreadsheet drops the points of an address that it takes for a number.
+    const isDamaged = meaning === "unused" && start && new RegExp(`^${start.join("\\D?")}[\\d.,' ]{2,}$`).test(text);
+    if (mention || isDamaged) return unclear(`${title} has ${mention ?? text}, which may be an address in use.`);
+    if (RANGE_HEADING.test(title) ? /\d\D+\d/.test(text) : /dhcp/i.test(text) && /\d ?[-–] ?\.?\d/.test(text))
+      return unclear(`${title} has "${text}", which may be a range in use.`);
+    const isRangeEnd =
+      /\s(start|end)$/i.test(text) || (/dhcp|pool|range|reserv/i.test(text) && text.includes(" ") && RANGE_END.test(text));
+    if (isRangeEnd && isFreeText(meaning) && spans.some((span) => !isRange(span) && !networkOf(span)))
+      return unclear("It may be one end of a range. Write the range in one cell, as FIRST-LAST.");
+  }
+}
+
+/**
+ * The word with which a row calls its addresses free.
+ * @type {(cells: Cell[], isNetwork: boolean) => string | undefined}
+ */
+function findFreeWord(cells, isNetwork) {
+  const names = nameCells(cells).map(({ text }) => text);
+  const words = names.length > 0 ? names : texts(cells, "description");
+  const isNamedFree = !isNetwork && words.every(saysFree) && texts(cells, "owner").length === 0;
+  return texts(cells, "state").find(saysFree) ?? (isNamedFree ? words[0] : undefined);
+}
+
+/**
+ * People list unused addresses too, so a host needs a sign of a holder.
+ * @type {(sheet: Sheet, cells: Cell[]) => Reason | undefined}
+ */
+function findReasonToSkip(sheet, cells) {
+  const free = findFreeWord(cells, false);
+  if (free) return skipped(`It says "${free}".`);
+  if (nameCells(cells).length > 0) return;
+  const doubt = unclear("Nothing but a remark suggests a holder. Give the row a name, or call it free.");
+  if (cells.some(({ text }) => /^FAILED$|incomplete/i.test(text))) return doubt;
+  const known = sheet.columns.filter(({ title, isChosen }) => isChosen || meaningOf(title));
+  if (!known.some(({ meaning }) => isFreeText(meaning))) return;
+  const needsHolder = has(sheet, "name", "label:dns-name", "owner", "description");
+  const signs = cells.filter(({ meaning, isCounter, title }) => {
+    if (meaning === "unused") return !(isCounter && needsHolder) && meaningOf(title) !== "broadcast";
+    if (LOCATION.test(meaning) || meaning === "vlan-domain") return !needsHolder;
+    return isFreeText(meaning) || meaning === "state";
+  });
+  if (signs.length === 0) return skipped("It has only an address, so that is taken to be free.");
+  const mayBeDate = (/** @type {Cell} */ { text }) =>
+    /(?<!\d)(19|20)\d\d(?!\d)|\d:[0-5]\d/.test(text) && !/^([\da-f]{2}:){5}/i.test(text);
+  return signs.some((cell) => cell.meaning !== "unused" && !mayBeDate(cell)) ? undefined : doubt;
+}
+
+/** @type {(sheet: Sheet, cells: Cell[], addresses: Addresses, details: () => Entry) => Entry[] | Reason} */
+function placeSpans(sheet, cells, { spans, blocks }, details) {
+  /** @type {Entry[]} */
+  const entries = spans.length > 0 ? [] : blocks.map((block) => ({ ...details(), kind: "pool", block }));
+  const column = cells.find(({ meaning }) => meaning === "cidr");
+  const mayBeClaim = column && plain(column.title) === "cidr";
+  for (const span of spans) {
+    const { first, length = first.bits } = span;
+    const stated = blocks.find((it) => ip.contains(it, first));
+    const block = networkOf(span);
+    const masked = !block && length < first.bits ? ip.resize(first, length) : undefined;
+    if (block && length === first.bits - 1) return unclear(`${ip.cidr(block)} may be a link, or the first host on it.`);
+    if (stated && masked && stated.length !== length) return unclear(`The mask /${length} does not fit ${ip.cidr(stated)}.`);
+    if (isRange(span) && spans.length > 1) return unclear("It has a range beside other addresses.");
+    const subject = block ? { kind: /** @type {const} */ ("pool"), block } : { span, mayBeDhcp: Boolean(column) };
+    entries.push({ ...details(), subnet: stated ?? masked, mayBeClaim, ...subject });
+  }
+  const stray = spans.length > 0 && blocks.find((block) => !entries.some(({ subnet }) => subnet === block));
+  if (stray) return unclear(`Its address is not in ${ip.cidr(stray)}.`);
+  const families = entries.map(({ block, span }) => (block ?? span?.first)?.bits);
+  const isPlain = new Set(families).size === families.length || (blocks.length === 0 && !has(sheet, "vlan", "gateway"));
+  if (
+    entries.some(({ kind }) => kind !== entries[0]?.kind || (kind === "pool" && new Set(families).size < families.length)) ||
+    !isPlain
+  )
+    return unclear("It has several subnets or addresses. Give each a row of its own.");
+  const settings = ["gateway", "dhcp-range", "dhcp-first"].flatMap((meaning) => texts(cells, meaning));
+  const foreign = settings.find((text) => readSpans(text).some(({ first }) => !families.includes(first.bits)));
+  if (foreign) return unclear(`The row has no network of the family of "${foreign}".`);
+  for (const [index, entry] of entries.entries()) {
+    entry.isSecondary = index > 0;
+    if (entry.kind === "pool") keepRepeats(entry, cells, ["cidr", "network", "gateway"]);
+  }
+  return entries;
+}
+
+/** @type {(sheet: Sheet, origin: Origin, filled: Cell[]) => Entry} */
+function readDetails(sheet, origin, filled) {
+  const cells = filled.map((cell) => ({ ...cell, meaning: cell.extra ?? cell.meaning }));
   const text = (/** @type {string} */ meaning) => texts(cells, meaning).join("\n");
   const settings = Object.fromEntries(SETTINGS.map((meaning) => [meaning, text(meaning)]));
   const leased = [text("dhcp-first"), text("dhcp-last")];
   if (leased.some(Boolean)) settings["dhcp-range"] = [...texts(cells, "dhcp-range"), leased.join("-")].join("\n");
-  settings.site ||= sheet.site;
-  settings.vlan = text("vlan").replace(/^(\d+)[.,]00?$/, "$1");
-  const labels = cells.filter(({ meaning }) => meaning.startsWith("label:"));
-  const mentions = [text("description"), ...labels.map((cell) => cell.text)].flatMap(mentionsIn);
-  return {
+  settings.vlan = text("vlan").replace(/^0*(\d+)(\.00?)?$/, "$1");
+  const names = nameCells(filled);
+  const labels = cells
+    .filter(({ meaning, isChosen }) => meaning.startsWith("label:") && (meaning !== "label:dns-name" || isChosen))
+    .map((cell) => [cell.meaning.slice("label:".length), cell.text]);
+  const dnsNames = names.toSorted((one, other) => Number(one.meaning === "name") - Number(other.meaning === "name"));
+  /** @type {Entry} */
+  const entry = {
     origin,
     kind: "host",
-    name: text("name"),
-    subnetName: text("subnet-name"),
+    name: names[0]?.text ?? "",
+    dnsName: dnsNames.map((cell) => parseDnsName(cell.text).value).find(Boolean) ?? "",
     owner: text("owner"),
     description: text("description"),
-    space: spaceFrom(text("space") || sheet.space || (has(sheet, "space") ? "default" : "")),
-    // NetBox's status of a prefix that holds others.
-    holds: text("holds").toLowerCase() || (/^container$/i.test(text("state")) ? "subnets" : sheet.holds),
-    labels: Object.fromEntries([
-      ...texts(cells, "state").map((state) => ["status", state]),
-      ...labels.map((cell) => [cell.meaning.slice("label:".length), cell.text]),
-    ]),
+    space: nameFrom(has(sheet, "space") ? text("space") : sheet.space).replace(/^(global|default|)$/i, "default"),
+    holds: text("holds").toLowerCase(),
+    labels: Object.fromEntries([...labels, ["site", text("site")], ["vlan", settings.vlan]].filter(([, value]) => value)),
     settings,
-    columns: sheet.columns,
-    notes: mentions.length > 0 ? [`${mentions.join(", ")} is kept as text, and is not reserved.`] : [],
+    notes: [],
   };
+  const written = names.filter(({ meaning, isChosen }) => meaning === "name" || !isChosen);
+  keepRepeats(
+    entry,
+    written.map((cell) => ({ ...cell, meaning: "name" })),
+    ["name"],
+  );
+  return entry;
+}
+
+/**
+ * Of two cells with one meaning, the second also becomes a label with its heading as the key.
+ * @type {(entry: Entry, cells: Cell[], meanings: string[]) => void}
+ */
+function keepRepeats({ labels }, cells, meanings) {
+  for (const meaning of meanings) {
+    const [first, ...others] = cells.filter((cell) => cell.meaning === meaning);
+    for (const { title, text } of others.filter((it) => it.text.toLowerCase() !== first?.text.toLowerCase())) {
+      const key = nameFrom(title).toLowerCase();
+      labels[key] = Object.hasOwn(labels, key) && labels[key] !== text ? `${labels[key]}, ${text}` : text;
+    }
+  }
+}
+
+/**
+ * The cells that can name the row, the best first. A DNS name that the user has chosen counts only if there is no other.
+ * @param {Cell[]} cells
+ */
+function nameCells(cells) {
+  const isLast = (/** @type {Cell} */ { meaning, isChosen }) => Number(Boolean(isChosen) && meaning !== "name");
+  return cells.filter(({ meaning }) => meaning === "name" || meaning === "label:dns-name").sort((a, b) => isLast(a) - isLast(b));
 }
 
 /** @type {(cells: Cell[], meaning: string) => string[]} */
 function texts(cells, meaning) {
   return cells.filter((cell) => cell.meaning === meaning).map(({ text }) => text);
-}
-
-/** @param {string} text */
-function spaceFrom(text) {
-  return nameFrom(text).replace(/^(global|default)$/i, "default");
-}
-
-/**
- * Scripts write a list as `['10.0.0.1', '10.0.0.2']`.
- * @param {string} meaning
- */
-function withoutBrackets(meaning, cell = "") {
-  const isList = ["gateway", "nameservers"].includes(meaning) && /^\[.*\]$/s.test(cell);
-  return isList ? cell.slice(1, -1).replace(/['"]/g, "").trim() : cell;
 }

@@ -28,14 +28,14 @@ export async function readFile(file, separator) {
   const text = signature === 0x504b0304 ? undefined : decodeText(new Uint8Array(buffer));
   if (text?.includes("\0")) throw new UnreadableFile("is neither .xlsx nor CSV");
   const grids =
-    text === undefined ? await readWorkbook(buffer) : [readText(file.name.replace(/\.[a-z]+$/i, ""), text, separator)];
+    text === undefined ? await readWorkbook(buffer) : [readText(file.name.replace(/(?<=.)\.[a-z]+$/i, ""), text, separator)];
   if (grids.every(({ rows, isWide }) => rows.length === 0 && !isWide)) throw new UnreadableFile("is empty");
   return grids;
 }
 
 /**
  * A text with too many rows is cut, but still has too many.
- * @param {string} name
+ * @param {string} name Empty for pasted text, which may also be typed lines.
  * @param {string} content
  * @param {string} [chosen] The separator, in place of a guess.
  * @returns {Grid}
@@ -48,7 +48,7 @@ export function readText(name, content, chosen) {
   const isTyped = ({ cells }) =>
     cells.some((cell) => /(^|\s)([\da-f]*[.:][\da-f.:]*)?\/\d+(\s|$)/i.test(cell)) &&
     (separator === " " || !cells.some((cell) => isSize(cell) || isAddresses(cell)));
-  if (chosen || text.includes("\t") || !rows.some(isTyped) || rows.some(({ cells }) => isHeadings(cells))) {
+  if (name || chosen || text.includes("\t") || !rows.some(isTyped) || rows.some(({ cells }) => isHeadings(cells))) {
     const isWide = rows.some(({ cells }) => cells.findLastIndex(Boolean) >= COLUMNS_MAX);
     return { name, separator, isWide, rows: rows.map(({ number, cells }) => ({ number, cells: cells.slice(0, COLUMNS_MAX) })) };
   }

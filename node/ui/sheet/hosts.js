@@ -1,4 +1,4 @@
-// The requests that create the hosts and ranges of an import.
+// The requests that create the hosts and ranges of a sheet. They are those of `ipamctl import`, plus the user's choices.
 
 /** @import {Span} from "./addresses.js" */
 /** @import {Networks} from "./networks.js" */
@@ -6,12 +6,13 @@
 
 import { macsInLabel, parseDnsName, parseMac } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
-import { between, covers, parseRange } from "../lib/range.js";
+import { parseVlan } from "../lib/pool-defaults.js";
+import { between, parseRange } from "../lib/range.js";
 import { blocksOf, isRange, spanText } from "./addresses.js";
-import { has } from "./columns.js";
-import { isAtSite, lineageOf, linkOf } from "./networks.js";
+import { claimName } from "./names.js";
+import { lineageOf, linkOf } from "./networks.js";
 import { rowName, settle } from "./outcome.js";
-import { readSettings, statedSettings } from "./pools.js";
+import { fills, gatewayConflict, isLeased, readSettings } from "./pools.js";
 import { nameFrom, ownerFrom, saysDhcp } from "./words.js";
 
 /** @typedef {{entry: Entry, span: Span, row: Row, network: Network}} Placed */
@@ -22,49 +23,42 @@ const MACS_MAX = 13;
 /**
  * @param {Entry[]} entries
  * @param {Networks} networks
+ * @param {Row[]} poolRows They may add DHCP ranges to existing subnets.
  * @param {Options} options
  * @returns {Row[]}
  */
-export function planHosts(entries, networks, options) {
+export function planHosts(entries, networks, poolRows, options) {
   /** @type {Placed[]} */
   const placed = [];
   const opened = networks.all.find(({ pool }) => pool && pool.name === options.pool?.name);
-  const rows = entries.map((entry) => {
+  const rows = entries.flatMap((entry) => {
     const { span, space } = entry;
     const row = describeHost(entry);
     if (!span)
       return opened && options.takesNextFree ? takeNextFree(entry, row, opened) : settle(row, "skipped", "It has no address.");
     const network = networks.around(space, ip.span(span.first, span.last));
-    if (!network || isHomeless(network))
-      return settle(row, "refused", `It is in no subnet${space === "default" ? "" : ` of the VRF ${space}`}.`);
-    putInto(network, entry, row);
+    if (network) putInto(network, entry, row);
+    else if (entry.subnet || entry.settings.gateway || span.length)
+      settle(row, "unclear", "Its subnet is neither in the sheet nor in the tenant.");
+    else settle(row, "refused", `It is in no subnet${space === "default" ? "" : ` of the VRF ${space}`}.`);
+    if (entry.isFree) return row.state === "unclear" ? row : [];
+    if (!network) return row;
     if (opened && !lineageOf(network).some(({ name }) => name === opened.name)) row.notes.push(`It is outside ${opened.name}.`);
+    if (isRange(span) && networks.all.some((it) => it.parent === network && overlap(span, between(it.block))))
+      settle(row, "unclear", "The range reaches into a subnet.");
     if (row.state === "new") placed.push({ entry, span, row, network });
     return row;
   });
-  const further = [...Map.groupBy(placed, ({ network }) => network)].flatMap(([network, all]) => planSubnet(network, all));
+  const newRanges = Map.groupBy(
+    poolRows.filter(({ kind }) => kind === "DHCP range"),
+    ({ inside }) => inside,
+  );
+  const further = [...Map.groupBy(placed, ({ network }) => network)].flatMap(([network, all]) => {
+    const leased = [...(network.row?.body.dhcpRanges ?? []), ...(newRanges.get(network) ?? []).map(({ body }) => body.cidr)];
+    return planSubnet(network, all, leased, options);
+  });
   markRepeats([...rows, ...further]);
   return [...rows, ...further];
-}
-
-/**
- * Whether a host in this network, if any, lacks a subnet. An existing pool of blocks may hold hosts too.
- * @param {Network | undefined} network
- */
-function isHomeless(network) {
-  return (
-    !network ||
-    (network.isSite && (!network.pool || (network.pool.status.children > 0 && network.pool.status.claims.allocated === 0)))
-  );
-}
-
-/**
- * Whether one of a pool's ranges contains an address or range.
- * @type {(ranges: string[] | undefined, text: string) => boolean}
- */
-export function isLeased(ranges, text) {
-  const inner = parseRange(text);
-  return Boolean(ranges?.map(parseRange).some((outer) => outer && inner && covers(outer, inner)));
 }
 
 /**
@@ -78,14 +72,12 @@ export function qualifyName({ body, inside }) {
 }
 
 /** @type {(entry: Entry) => Row} */
-function describeHost({ origin, span, name: written, owner, description, labels, notes, columns }) {
+function describeHost({ origin, span, name: written, owner, description, dnsName, labels, notes }) {
   /** @type {Record<string, string>} */
   const annotations = {};
   const isHost = !span || !isRange(span);
-  const text = written || (labels["dns-name"] ?? "");
-  const dnsName = labels["dns-name"] ?? (has({ columns }, "label:dns-name") ? "" : written);
   for (const [key, annotation, parse, value] of /** @type {const} */ ([
-    ["dns-name", "writtenDnsName", parseDnsName, isHost && parseDnsName(dnsName).value],
+    ["dns-name", "writtenDnsName", parseDnsName, isHost && dnsName],
     ["mac", "writtenMac", parseMac, isHost && [...new Set(macsInLabel(labels.mac))].slice(0, MACS_MAX).join(", ")],
   ])) {
     const cell = labels[key];
@@ -95,7 +87,7 @@ function describeHost({ origin, span, name: written, owner, description, labels,
   }
   if (ownerFrom(owner) !== owner) annotations.writtenOwner = owner;
   notes.push(...Object.values(annotations).map((cell) => `"${cell}" is kept as an annotation.`));
-  const name = nameFrom(text);
+  const name = nameFrom(written);
   if (written && written !== name) annotations.writtenName = written;
   const body = {
     name,
@@ -117,19 +109,17 @@ function putInto(network, entry, row) {
   const { subnet, settings } = entry;
   row.inside = network;
   row.body.pool = name;
-  const site = settings.site;
-  const { labels } = row.body;
-  if (site && site !== labels.site && !isAtSite(network, site)) labels[labels.site ? "site-name" : "site"] = site;
-  if (entry.subnetName && !name.includes(nameFrom(entry.subnetName)))
-    row.notes.push(`Its subnet is not named ${entry.subnetName}.`);
-  for (const [what, wanted, is] of statedSettings(entry, network)) {
-    if (!wanted || String(wanted) === String(is)) continue;
-    const fact = `${name} has ${is ? `the ${what} ${is}` : `no ${what}`}`;
-    if (what === "gateway") settle(row, "unclear", `${fact}, but the row says ${wanted}.`);
-    else row.notes.push(`${fact}, so the row's value is ${what === "VLAN" ? "a label" : "not imported"}.`);
-    if (what === "VLAN") labels.vlan ??= settings.vlan;
+  const { gateway, dhcpRanges, problem } = readSettings(entry, network);
+  if (settings.vlan && !entry.isFree && parseVlan(settings.vlan).value !== network.vlan) {
+    const fact = `${name} has ${network.vlan ? `the VLAN ${network.vlan}` : "no VLAN"}`;
+    if (network.row) settle(row, "unclear", `${fact}, but the row says ${settings.vlan}.`);
+    else row.notes.push(`${fact}, so the row's value is only a label.`);
   }
-  const { problem } = readSettings(entry, block);
+  const domain = nameFrom(settings["vlan-domain"] ?? "");
+  if (domain && !entry.isFree && domain !== network.vlanDomain)
+    settle(row, "unclear", `${name} is not in the VLAN domain ${domain}. State it in the row of the subnet.`);
+  if (gateway && gateway !== network.gateway) settle(row, "unclear", gatewayConflict(network, gateway));
+  if (dhcpRanges) settle(row, "unclear", "A DHCP range belongs in the row of its subnet.");
   if (problem) settle(row, "unclear", problem);
   if (subnet && ![block, linkOf(network)].some((it) => ip.compare(it, subnet) === 0))
     settle(row, "unclear", `The row's subnet is ${ip.cidr(subnet)}, but ${name} is ${ip.cidr(block)}.`);
@@ -138,7 +128,8 @@ function putInto(network, entry, row) {
 /** @type {(entry: Entry, row: Row, network: Network) => Row} */
 function takeNextFree(entry, row, network) {
   const { body } = row;
-  if (isHomeless(network) || (entry.space || network.space) !== network.space)
+  const isDivided = Number(network.pool?.status.children) > 0 && network.pool?.status.claims.allocated === 0;
+  if (isDivided || entry.space !== network.space)
     return settle(row, "refused", "For the next free address, start from the page of the host's subnet.");
   putInto(network, entry, row);
   const { maxPrefixLength, defaultPrefixLength = maxPrefixLength } = network.pool?.status ?? {};
@@ -148,40 +139,48 @@ function takeNextFree(entry, row, network) {
 }
 
 /**
- * Returns the further rows of ranges that need several claims.
- * @type {(network: Network, all: Placed[]) => Row[]}
+ * Returns the further rows of ranges that need several claims. `added` has the DHCP ranges that the subnet's own row adds.
+ * @type {(network: Network, all: Placed[], added: string[], options: Options) => Row[]}
  */
-function planSubnet(network, all) {
+function planSubnet(network, all, added, options) {
   const link = linkOf(network);
   const { first, last } = between(link);
-  const isUsableOnly = (network.pool ?? network.row?.body)?.usableOnly && !network.isSite && ip.size(link) > 2n;
+  const isUsableOnly = (network.pool ?? network.row?.body)?.usableOnly && ip.size(link) > 2n;
   const unusable = isUsableOnly ? (link.bits === 32 ? [first, last] : [first]) : [];
-  const gateway = network.gateway && !network.isSite ? [ip.prefix(network.gateway).first] : [];
+  const gateway = network.gateway ? [ip.prefix(network.gateway).first] : [];
   const singles = all.filter(({ span }) => !isRange(span));
   const holes = [...unusable, ...gateway, ...singles.map(({ span }) => span.first.first)];
   const ranges = all.filter(({ span }) => isRange(span));
   const further = ranges.flatMap((range) => {
     const { span, row } = range;
-    const other = ranges.find(
-      (it) => it !== range && it.span.first.first <= span.last.first && span.first.first <= it.span.last.first,
-    );
+    const other = ranges.find((it) => it !== range && overlap(span, between(it.span.first, it.span.last)));
+    const isReserved = [...unusable, ...gateway].some((it) => span.first.first <= it && it <= span.last.first);
     if (other) settle(row, "unclear", `${rowName(other.row.origin)} overlaps this range.`);
-    return other ? [] : planRange(range, holes);
+    else if (added.some((it) => overlap(span, parseRange(it)))) settle(row, "unclear", "It overlaps the subnet's DHCP range.");
+    else return planRange(range, holes, isReserved);
+    return [];
   });
   const leased = [
-    ...(network.row?.body.dhcpRanges ?? []),
-    ...ranges.flatMap(({ row }) => (row.kind === "DHCP range" ? row.body.cidr : [])),
+    ...added,
+    ...ranges.flatMap(({ row }) => (row.kind === "DHCP range" && row.state === "new" ? row.body.cidr : [])),
   ];
   for (const [address, [holder, ...repeats]] of Map.groupBy(singles, ({ span }) => span.first.first)) {
     if (!holder) continue;
-    const { row, span } = holder;
-    for (const repeat of repeats) settle(repeat.row, "refused", `${rowName(row.origin)} has the same address.`);
-    setBlock(row, span.first);
+    const { entry, row, span } = holder;
+    // ipamctl merges the rows of several sheets.
+    for (const { row: repeat } of repeats)
+      settle(
+        repeat,
+        repeat.origin.sheet === row.origin.sheet ? "refused" : "unclear",
+        `${rowName(row.origin)} has the same address.`,
+      );
+    setBlock(row, entry, span.first);
     if (unusable.includes(address))
       settle(row, "skipped", `It is the ${address === first ? "network" : "broadcast"} address of ${network.name}.`);
     else if (gateway.includes(address)) {
       row.body.router = true;
-      row.notes.push("It has the gateway's address, so it is recorded as the router.");
+      if (options.addsRouters) row.notes.push("It has the gateway's address, so it is recorded as the router.");
+      else settle(row, "skipped", `It has the gateway's address, which ${network.name} reserves.`);
     } else if (isLeased(leased, row.body.cidr)) {
       row.body.inDhcpRange = true;
       row.notes.push("It is a fixed address in the DHCP range.");
@@ -190,39 +189,45 @@ function planSubnet(network, all) {
   return further;
 }
 
-/** @type {(range: Placed, holes: bigint[]) => Row[]} */
-function planRange({ entry, span, row, network }, holes) {
+/** @type {(range: Placed, holes: bigint[], hasReserved: boolean) => Row[]} */
+function planRange({ entry, span, row, network }, holes, hasReserved) {
   const { cidr, pool } = row.body;
   const words = [entry.name, entry.description, entry.owner, ...Object.values(entry.labels)].filter(Boolean);
-  const exists = isLeased(network.pool?.dhcpRanges, cidr);
-  if (exists || words.some(saysDhcp)) {
+  const title = entry.name || entry.description;
+  const [block, ...more] = blocksOf(span, holes);
+  if (fills(span, network.block)) settle(row, "unclear", `The range would fill ${pool}.`);
+  else if (entry.mayBeDhcp && saysDhcp(title) && title.includes(" ") && !words.some((text) => /static|fixed/i.test(text))) {
+    const exists = isLeased(network.pool?.dhcpRanges, cidr);
     const lost = words.filter((text) => !saysDhcp(text));
     if (lost.length > 0) row.notes.push(`A DHCP range has only addresses. Not imported: ${lost.join(", ")}.`);
     Object.assign(row, { kind: "DHCP range", body: { cidr, pool }, state: exists ? "unchanged" : "new" });
-    const body = network.row?.body;
-    if (body && !isLeased(body.dhcpRanges, cidr)) body.dhcpRanges = [...(body.dhcpRanges ?? []), cidr];
+    if (hasReserved || network.isSite) settle(row, "unclear", `The range has addresses that ${pool} cannot lease.`);
+    const body = row.state === "new" && network.row?.body;
+    if (body) body.dhcpRanges = [...(body.dhcpRanges ?? []), cidr];
     return [];
-  }
-  const [block, ...more] = blocksOf(span, holes);
-  if (words.some((text) => /dhcp|dynamic/i.test(text))) settle(row, "unclear", 'If it is a DHCP range, call it just "DHCP".');
-  else if (ip.size(network.block) - (span.last.first - span.first.first) <= 4n)
-    settle(row, "unclear", `The range would fill ${pool}.`);
+  } else if (words.some((text) => /dhcp|dynamic/i.test(text)))
+    settle(row, "unclear", 'If it is a DHCP range, write it as FIRST-LAST in one cell, and call it "DHCP range".');
   else if (!block) settle(row, "skipped", "Other rows have all its addresses.");
   if (!block || row.state !== "new") return [];
-  const further = more.map((it) => setBlock({ ...row, notes: [], body: structuredClone(row.body) }, it));
-  setBlock(row, block);
+  const further = more.map((it) => setBlock({ ...row, notes: [], body: structuredClone(row.body) }, entry, it, true));
+  setBlock(row, entry, block);
   return further;
 }
 
-/** @type {(row: Row, block: ip.Prefix) => Row} */
-function setBlock(row, block) {
-  row.body.cidr = ip.cidr(block);
-  row.body.name ||= `import-${row.body.cidr.replace("/", "-")}`;
+/** @type {(row: Row, entry: Entry, block: ip.Prefix, isFurther?: boolean) => Row} */
+function setBlock(row, entry, block, isFurther) {
+  Object.assign(row.body, { cidr: ip.cidr(block), name: claimName(entry, block, isFurther) });
+  if (entry.name && entry.name !== row.body.name) row.body.annotations.writtenName = entry.name;
   return row;
 }
 
+/** @type {(span: Span, range: import("../lib/range.js").Range | undefined) => boolean} */
+function overlap({ first, last }, range) {
+  return range?.bits === first.bits && range.first <= last.first && first.first <= range.last;
+}
+
 /**
- * Makes the names differ, and notes repeated MAC addresses.
+ * Makes the names differ, even those that a suffix has made equal, and notes repeated MAC addresses.
  * @param {Row[]} rows
  */
 function markRepeats(rows) {

@@ -10,8 +10,6 @@ import { plain } from "./words.js";
 export class Networks {
   /** @type {Network[]} */
   all = [];
-  /** @type {Set<string>} */
-  spaces = new Set();
   /** @type {Map<string, Network>} */
   #byBlock = new Map();
   /** @type {number[]} Longest first. */
@@ -36,7 +34,6 @@ export class Networks {
   add(network) {
     const { space, block } = network;
     this.all.push(network);
-    this.spaces.add(space);
     this.#byBlock.set(`${space} ${ip.rank(block)}`, network);
     if (!this.#lengths.includes(block.length)) this.#lengths = [...this.#lengths, block.length].sort((one, other) => other - one);
   }
@@ -71,7 +68,7 @@ export function lineageOf(network) {
 export function isAtSite(network, site) {
   return lineageOf(network).some(({ name, pool, row }) => {
     const { labels, annotations } = /** @type {Record<string, any>} */ (pool ?? row?.body ?? {});
-    return [name, labels?.site, annotations?.writtenName].some((it) => it && plain(it) === plain(site));
+    return [name, labels?.site, annotations?.writtenName].some((it) => it && site && plain(it) === plain(site));
   });
 }
 

@@ -12,24 +12,11 @@ export function settle(row, state, detail) {
 }
 
 /**
- * Records that a row's object exists, and which of its values differ from the row's.
- * @param {Row} row
- * @param {[what: string, wanted: unknown, stored: unknown][]} values
- */
-export function settleExisting(row, values) {
-  const differences = values.flatMap(([what, wanted, is]) =>
-    wanted && String(wanted) !== String(is) ? (is ? `${what} "${is}"` : `no ${what}`) : [],
-  );
-  if (differences.length > 0) return settle(row, "different", `It exists with ${differences.join(", ")}, and is not changed.`);
-  return settle(row, row.state === "unknown" ? "added" : "unchanged");
-}
-
-/**
  * Whether a row has yet to be sent, or to be sent again.
  * @param {Row} row
  */
 export function isPending({ state }) {
-  return state === "new" || state === "unknown";
+  return state === "new" || state === "outdated" || state === "unknown";
 }
 
 /**

@@ -1,106 +1,93 @@
 // Arranges the entries of all sheets as one tree of sites, subnets and hosts, whatever the order of the rows.
 //
-// An import only adds. Of the existing objects, it changes only a subnet that gets a DHCP range.
+// Without choices, the result is that of `ipamctl import`. tests/console/test_agreement.py compares the two.
 
-/** @import {Entry, Network, Options, Row, Sheet} from "./types.js" */
+/** @import {Entry, Network, Options, Plan, Row, Sheet} from "./types.js" */
 
-import { count } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
-import { spanText } from "./addresses.js";
-import { impliedSubnet, readEntries, SETTINGS } from "./entries.js";
+import { MASK_LENGTH_MIN, spanText } from "./addresses.js";
+import { impliedSubnet, readEntries } from "./entries.js";
+import { planExport } from "./exported.js";
 import { planHosts } from "./hosts.js";
-import { POOLS_MAX, ROWS_MAX } from "./limits.js";
+import { POOLS_MAX, ROWS_MAX, TooLarge } from "./limits.js";
+import { markSharedNames } from "./names.js";
 import { linkOf, Networks } from "./networks.js";
 import { followHolder, rowName } from "./outcome.js";
-import { comparePool, planPools } from "./pools.js";
+import { planExistingPool, planPools } from "./pools.js";
 import { assignVlans } from "./vlans.js";
-import { nameFrom, plain } from "./words.js";
+import { nameFrom } from "./words.js";
 
-/** @typedef {{networks: Networks, added: Map<Network, Entry>, rows: Row[]}} Tree `rows` has the entries that add nothing. */
+/** @typedef {{networks: Networks, added: Map<Network, Entry>, rows: Row[]}} Tree `rows` has the entries that add no pool. */
 
-export class TooLarge extends Error {
-  /** @param {number} limit @param {string} what */
-  constructor(limit, what) {
-    super(`The console imports at most ${count(limit)} ${what} at a time. Import them in parts, or use ipamctl import.`);
-  }
-}
+/** Loopback, multicast and link-local addresses, for which ipamctl adds no subnet. */
+const SPECIAL = ["0.0.0.0/8", "127.0.0.0/8", "224.0.0.0/3", "::/127", "fe00::/7"].map(ip.prefix);
 
 /**
- * The rows of the preview in the order of the sheets, and the options that would change them. Throws `TooLarge`.
+ * The rows of the preview in the order of the sheets. Throws `TooLarge`.
  * @param {Sheet[]} sheets
  * @param {Options} options
+ * @returns {Promise<Plan>}
  */
 export async function planImport(sheets, options) {
   if (sheets.flatMap(({ grid, header }) => grid.rows.filter(({ number }) => number !== header)).length > ROWS_MAX)
     throw new TooLarge(ROWS_MAX, "rows");
-  const read = sheets.flatMap(readEntries);
+  const grids = sheets.map(({ grid }) => grid);
+  if (sheets.some(({ isExport }) => isExport)) return planExport(grids, options);
+  const read = sheets.flatMap((sheet) => readEntries(sheet, options.addsColumns));
   if (read.length > 2 * ROWS_MAX) throw new TooLarge(2 * ROWS_MAX, "addresses");
   /** @type {Tree} */
   const tree = { networks: new Networks(options.pools), added: new Map(), rows: read.filter((it) => "state" in it) };
   const { networks, added } = tree;
-  const entries = chooseSpaces(
+  const entries = leaveOutDoubtful(
     tree,
     read.flatMap((it) => ("state" in it ? [] : it)),
-    options,
+    sheets.length,
+  );
+  markSharedNames(
+    entries.filter(({ isFree, span, block }) => !isFree && (span || block)),
+    sheets.find(({ space }) => space)?.space ?? "default",
   );
   const hosts = entries.filter(({ kind }) => kind === "host");
   const around = (/** @type {Entry} */ { space, span }) => span && networks.around(space, span.first);
 
-  addBlocks(
-    tree,
-    entries.flatMap((it) => (it.block && it.subnet ? [it, impliedSubnet(it, it.subnet, "It holds the row's subnet.")] : it)),
-  );
-  // Inside a subnet, another mask is an error of the host's row.
-  const masked = hosts.filter((host) => around(host)?.isSite !== false);
-  addBlocks(
-    tree,
-    masked.flatMap((it) => (it.subnet ? impliedSubnet(it, it.subnet, "It is the subnet of the row's host.") : [])),
-  );
-  const homeless = hosts.filter((host) => host.span && around(host)?.isSite !== false);
+  addBlocks(tree, entries);
+  addSubnetsOfMasks(tree, hosts);
+  const homeless = hosts.filter((host) => host.span && !host.isFree && around(host)?.isSite !== false);
   for (const host of homeless) {
     const block =
       host.span && options.missingLength && ip.resize(host.span.first, host.span.first.bits === 32 ? options.missingLength : 64);
-    const isFree =
-      block &&
-      around(host)?.isSite !== false &&
-      ![...added.keys()].some((it) => it.space === host.space && ip.contains(block, it.block));
-    if (isFree) addBlocks(tree, [impliedSubnet(host, block, "It is added for hosts that have no subnet.")]);
+    if (block && around(host)?.isSite !== false && !holdsNetworks(tree, host.space, block))
+      addBlocks(tree, [impliedSubnet(host, block, "It is added for hosts that have no subnet.")]);
   }
   await addSizes(
     tree,
     entries.filter(({ size }) => size),
     options,
   );
-  // A later network may lie between an earlier one and its parent.
-  for (const network of added.keys()) {
-    const { space, block } = network;
+  for (const [network, entry] of added) {
+    const [{ space, block }, { subnet }] = [network, entry];
+    // A later network may lie between an earlier one and its parent.
     network.parent ??= block.length > 0 ? networks.around(space, ip.resize(block, block.length - 1)) : undefined;
     if (network.parent && !network.parent.pool) network.parent.isSite = added.get(network.parent)?.holds !== "hosts";
+    if (subnet && networks.around(space, subnet)?.block.length !== subnet.length)
+      leaveOut(tree, entry, "unclear", `Give ${ip.cidr(subnet)} a row of its own.`);
   }
-  for (const host of hosts) {
-    const network = around(host);
-    const entry = network && !network.isSite && added.get(network);
-    if (entry) for (const key of SETTINGS) entry.settings[key] ||= host.settings[key];
-  }
+  const byNetwork = Map.groupBy(hosts, around);
+  for (const [network, entry] of added) takeHostSettings(entry, byNetwork.get(network) ?? []);
 
-  if (sheets.length > 1)
-    nameAfterSheets(
-      [...added.values()],
-      hosts.map((host) => [host.origin.sheet, around(host)]),
-    );
-
-  const pools = planPools(added, networks, options);
+  const pools = planPools(added, byNetwork, options);
   assignVlans(added, networks, tree.rows, options);
-  const rows = [...pools, ...tree.rows, ...planHosts(hosts, networks, options)];
+  const rows = [...pools, ...tree.rows, ...planHosts(hosts, networks, tree.rows, options)];
   if (rows.length > 3 * ROWS_MAX) throw new TooLarge(2 * ROWS_MAX, "addresses");
   rows.forEach(followHolder);
-  const listed = new Set(rows.map(({ origin }) => origin));
-  for (const { origin } of entries.filter((entry) => !listed.has(entry.origin)))
-    rows.push({ origin, state: "skipped", detail: "The subnet in the title is known already.", notes: [], body: {} });
   const order = new Map(read.map(({ origin }, index) => [origin, index]));
   rows.sort((one, other) => Number(order.get(one.origin)) - Number(order.get(other.origin)));
   const asks = {
     gateway: [...added].some(([{ isSite }, { settings }]) => !isSite && !settings.gateway),
+    addsGrace: [...added.keys()].some(({ isSite }) => !isSite),
+    addsSiteDefaults: [...added.keys()].some(({ isSite }) => isSite),
+    addsRouters: rows.some(({ body }) => body.router),
+    addsColumns: sheets.some(({ columns }) => columns.some(({ extra, isChosen }) => extra && !isChosen)),
     missingLength: homeless.length > 0,
     takesNextFree: Boolean(options.pool) && hosts.some(({ span }) => !span),
   };
@@ -108,57 +95,66 @@ export async function planImport(sheets, options) {
 }
 
 /**
- * A subnet without a row or a name is named after its sheet, if all hosts of that sheet are in it.
- * @type {(pools: Entry[], hosts: [sheet: string, network: Network | undefined][]) => void}
+ * Returns the entries whose meaning does not depend on the tenant's pools or the other sheets.
+ * @type {(tree: Tree, entries: Entry[], sheetCount: number) => Entry[]}
  */
-function nameAfterSheets(pools, hosts) {
-  for (const entry of pools.filter(({ isImplied, name }) => isImplied && !name)) {
-    const { sheet } = entry.origin;
-    if (new Set(hosts.flatMap(([name, network]) => (name === sheet && network) || [])).size === 1) entry.name = sheet;
-  }
+function leaveOutDoubtful(tree, entries, sheetCount) {
+  return entries.filter((entry) => {
+    const { space, block, span, mayBeClaim } = entry;
+    const first = block ?? span?.first;
+    const around = block && tree.networks.around(space, block);
+    const isOwnPool = around?.block.length === block?.length && around?.name.startsWith(nameFrom(entry.name) || "net-");
+    if (first && SPECIAL.some((it) => ip.contains(it, ip.resize(first, first.bits))))
+      leaveOut(tree, entry, "unclear", "It has a loopback, multicast, link-local or unspecified address.");
+    else if (mayBeClaim && (!block || sheetCount > 1 || (around && !isOwnPool)))
+      leaveOut(tree, entry, "unclear", 'Under "CIDR", it may be a subnet or a claim. Call the column "Subnet" or "Address".');
+    else return true;
+    return false;
+  });
 }
 
 /**
- * Gives each entry without a VRF the only one that fits it, or else the default one. Returns the entries that have one.
- * @type {(tree: Tree, entries: Entry[], options: Options) => Entry[]}
+ * Adds the subnets that the hosts' masks name. Inside a subnet, another mask is an error of the host's row.
+ * @type {(tree: Tree, hosts: Entry[]) => void}
  */
-function chooseSpaces(tree, entries, options) {
-  /** @type {Map<string, {space: string, block: ip.Prefix}>} */
-  const stated = new Map();
-  for (const { space, span, block = span?.first } of entries)
-    if (space && block) stated.set(`${space} ${ip.rank(block)}`, { space, block });
-  const known = new Networks(options.pools);
-  /** @type {(entry: Entry, space?: string) => void} */
-  const choose = (entry, space = "default") => {
-    entry.space = space;
-    if (space !== "default") entry.notes.push(`The row names no VRF, and only ${space} fits.`);
-  };
-  for (const entry of entries) {
-    const { block } = entry;
-    if (!block) continue;
-    if (!entry.space) {
-      const related = [...stated.values()].filter((it) => ip.contains(block, it.block) || ip.contains(it.block, block));
-      choose(entry, new Set(related.map(({ space }) => space)).size === 1 ? related[0]?.space : undefined);
-    }
-    known.add({ name: "", space: entry.space, block, isSite: entry.holds === "subnets" });
+function addSubnetsOfMasks(tree, hosts) {
+  const tried = new Set();
+  for (const host of hosts) {
+    const { space, span, subnet } = host;
+    const key = subnet && `${space} ${ip.rank(subnet)}`;
+    if (!span || !subnet || subnet.length < MASK_LENGTH_MIN || tried.has(key)) continue;
+    tried.add(key);
+    const around = tree.networks.around(space, span.first);
+    // The hosts that a site has itself may have another mask.
+    const isDivisible = !around || (around.isSite && !around.gateway && !around.pool?.status.claims.allocated);
+    if (isDivisible && !holdsNetworks(tree, space, subnet))
+      addBlocks(tree, [impliedSubnet(host, subnet, "It is the subnet of the row's host.")]);
   }
-  return entries.filter((entry) => {
-    const { span } = entry;
-    if (entry.space || !span) return true;
-    const around = [...known.spaces].flatMap((space) => known.around(space, span.first) ?? []);
-    const subnets = around.filter(({ isSite }) => !isSite);
-    const spaces = (subnets.length > 0 ? subnets : around).map(({ space }) => space);
-    if (spaces.length > 1) leaveOut(tree, entry, "unclear", `It fits the VRFs ${spaces.join(" and ")}. Enter the sheet's VRF.`);
-    else choose(entry, spaces[0]);
-    return spaces.length <= 1;
-  });
+}
+
+/** @type {(tree: Tree, space: string, block: ip.Prefix) => boolean} */
+function holdsNetworks({ networks }, space, block) {
+  return networks.all.some((it) => it.space === space && ip.contains(block, it.block));
+}
+
+/**
+ * Gives a new pool the gateway and the VLAN in its hosts' rows, unless its own row has them.
+ * @type {(pool: Entry, hosts: Entry[]) => void}
+ */
+function takeHostSettings({ settings }, hosts) {
+  for (const { settings: stated, isFree } of hosts) {
+    settings.gateway ||= stated.gateway;
+    settings.nameservers ||= stated.nameservers;
+    if (isFree || !stated.vlan) continue;
+    settings.vlan ||= stated.vlan;
+    settings["vlan-domain"] ||= stated["vlan-domain"];
+  }
 }
 
 /** @type {(tree: Tree, entries: Entry[]) => void} */
 function addBlocks(tree, entries) {
   const { networks, added } = tree;
-  const rank = (/** @type {Entry} */ { block, isImplied, holds }) =>
-    (block?.length ?? 0) * 3 + (isImplied ? 2 : Number(holds !== "subnets"));
+  const rank = (/** @type {Entry} */ { block, holds }) => (block?.length ?? 0) * 2 + Number(holds !== "subnets");
   for (const entry of entries.toSorted((one, other) => rank(one) - rank(other))) {
     const { block, space } = entry;
     if (!block) continue;
@@ -171,40 +167,36 @@ function addBlocks(tree, entries) {
     if (around && isSame && !fillsSite) {
       const { parent } = around;
       const isParent = entry.holds === "subnets" && parent?.block.length === block.length;
-      if (earlier) leaveOut(tree, entry, "refused", `${rowName(earlier.origin)} has the same subnet and VRF.`);
-      else tree.rows.push(comparePool(entry, isParent ? parent : around));
-    } else if (!(entry.isImplied && earlier?.notes[0] === entry.notes[0])) {
-      // The masks of two hosts never make a site and its subnet.
-      if (around && earlier) around.isSite = earlier.holds !== "hosts";
-      const network = {
-        name: nameFrom(entry.name),
-        space,
-        block,
-        isSite: entry.holds === "subnets",
-        parent: fillsSite ? around : undefined,
-      };
-      networks.add(network);
-      if (added.set(network, entry).size > POOLS_MAX) throw new TooLarge(POOLS_MAX, "new sites and subnets");
+      if (earlier) leaveOut(tree, entry, "unclear", `${rowName(earlier.origin)} has the same subnet and VRF.`);
+      else tree.rows.push(...planExistingPool(entry, isParent ? parent : around));
+      continue;
     }
+    if (around && earlier) around.isSite = earlier.holds !== "hosts";
+    const network = {
+      name: nameFrom(entry.name),
+      space,
+      block,
+      isSite: entry.holds === "subnets",
+      parent: fillsSite ? around : undefined,
+    };
+    networks.add(network);
+    if (added.set(network, entry).size > POOLS_MAX) throw new TooLarge(POOLS_MAX, "new sites and subnets");
   }
 }
 
 /**
- * Gives each size a free block of its site.
+ * Gives each typed size a free block of its site: the only one among the lines, or else the one whose page is open.
  * @type {(tree: Tree, entries: Entry[], options: Options) => Promise<void>}
  */
 async function addSizes(tree, entries, options) {
   const { networks, added } = tree;
   if (added.size + entries.length > POOLS_MAX) throw new TooLarge(POOLS_MAX, "new sites and subnets");
-  const byName = Map.groupBy(networks.all, (it) => plain(it.name || (added.get(it)?.settings.site ?? "")));
   /** @param {Entry} entry */
-  function siteOf({ settings, size = 0, space }) {
+  function siteOf({ size = 0, space }) {
     const fits = (/** @type {Network} */ it) =>
-      it.block.length < size && (it.block.bits === 128) === size > 32 && (space || it.space) === it.space;
-    const named = settings.site ? byName.get(plain(settings.site))?.filter(fits) : undefined;
-    if (named) return new Set(named.map((it) => it.pool ?? it)).size === 1 ? named[0] : undefined;
+      it.block.length < size && (it.block.bits === 128) === size > 32 && space === it.space;
     const listed = [...added.keys(), ...tree.rows.flatMap(({ network }) => network ?? [])].filter(fits);
-    const only = listed.length === 1 && !settings.site ? listed[0] : undefined;
+    const only = listed.length === 1 ? listed[0] : undefined;
     return only?.isSite || !options.pool ? only : networks.all.find(({ pool }) => pool?.name === options.pool?.name);
   }
   for (const [site, group] of Map.groupBy(entries, siteOf)) {
@@ -214,9 +206,9 @@ async function addSizes(tree, entries, options) {
       const existing = children.find(
         (it) => [name, `${site?.name}-${name}`].includes(it.name) || it.name === `${name}-${ip.cidr(it.block).replace("/", "-")}`,
       );
-      if (!site) leaveOut(tree, entry, "unclear", "A size needs a site. Name one, or start from the site's page.");
+      if (!site) leaveOut(tree, entry, "unclear", "A size needs a site. Type a line for it, or start from the site's page.");
       else if (!name) leaveOut(tree, entry, "unclear", "A size needs a name.");
-      else if (existing) tree.rows.push(comparePool(entry, existing));
+      else if (existing) tree.rows.push(...planExistingPool(entry, existing));
       return site && name && !existing;
     });
     if (!site || wanted.length === 0) continue;

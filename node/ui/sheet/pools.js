@@ -1,82 +1,144 @@
-// The requests that create the sites and subnets of an import. Their defaults are those of the form.
+// The requests that create the sites and subnets of a sheet. They are those of `ipamctl import`, plus the user's choices.
 
-/** @import {Networks} from "./networks.js" */
+/** @import {Span} from "./addresses.js" */
 /** @import {Entry, Network, Options, Row} from "./types.js" */
 
 import * as ip from "../lib/ip.js";
 import { parseVlan, siteDefaults, subnetDefaults } from "../lib/pool-defaults.js";
+import { between, covers, parseRange } from "../lib/range.js";
 import { isRange, readSetting, spanText } from "./addresses.js";
+import { poolName } from "./names.js";
 import { isAtSite, lineageOf } from "./networks.js";
-import { settle, settleExisting } from "./outcome.js";
+import { settle } from "./outcome.js";
+import { comparePool, statedValues } from "./updates.js";
 import { readVlanRanges } from "./vlans.js";
-import { nameFrom, plain } from "./words.js";
+import { meaningOf, nameFrom } from "./words.js";
 
 const NOTHING = /^(none|no|off|nein|false)$/i;
 
 /**
  * @param {Map<Network, Entry>} added
- * @param {Networks} networks
+ * @param {Map<Network | undefined, Entry[]>} hosts By their network.
  * @param {Options} options
  * @returns {Row[]}
  */
-export function planPools(added, networks, options) {
-  // IPv4 before IPv6, and parents before their children.
-  const sorted = [...added].sort(([one], [other]) => ip.compare(one.block, other.block));
-  for (const [{ isSite }, entry] of sorted)
-    entry.name ||=
-      entry.subnetName || (isSite ? entry.settings.site : /^(.+?) *\(\d+\)$/.exec(entry.settings.vlan ?? "")?.[1]) || "";
+export function planPools(added, hosts, options) {
   const taken = new Set(options.pools.flatMap(({ name, status }) => [name, ...(status.aliases ?? []).map((it) => it.name)]));
+  const spaces = ["default", ...new Set([...added.keys()].map(({ space }) => space).sort())];
+  // Parents come before their children, and the first VRF keeps the plain names.
+  const sorted = [...added].sort(
+    ([one], [other]) => spaces.indexOf(one.space) - spaces.indexOf(other.space) || ip.compare(one.block, other.block),
+  );
   return sorted.map(([network, entry]) => {
-    const { block, space, parent } = network;
-    const name = nameFrom(entry.name);
-    const site = entry.settings.site;
-    network.twin = findTwin(network, entry, sorted);
-    const namesakes = sorted.filter(([other, it]) => other.block.bits === block.bits && it.name === entry.name);
-    const isPlain = namesakes.length === 1 || (network.isSite && namesakes.filter(([it]) => it.isSite).length === 1);
-    const place = namesakes.some(([it]) => it.space !== space) && !parent && !site ? space : nameFrom(site ?? "") || parent?.name;
-    const exact = `${name || "net"}-${ip.cidr(block).replace("/", "-")}`;
-    const names = [
-      network.twin && name && `${network.twin.name}-v6`,
-      isPlain && name,
-      name && place && place !== name && `${place}-${name}`,
-      exact,
-    ];
-    network.name = names.find((it) => it && !taken.has(it)) || `${exact}-${space}`;
+    network.name = poolName(entry, network.block, taken);
     taken.add(network.name);
     network.row = newPool(network, entry, options);
-    const named =
-      site && !isAtSite(parent, site) && networks.all.find((it) => it.isSite && it !== network && it.name === nameFrom(site));
-    if (named && !network.isSite)
-      entry.notes.push(
-        `It is outside ${named.name} (${ip.cidr(named.block)} in the VRF ${named.space}), so the site is a label.`,
-      );
+    if (network.row.state === "new" && !network.gateway) addGateway(network, entry, hosts.get(network) ?? [], options);
     return network.row;
   });
 }
 
 /**
- * The IPv4 half of an IPv6 network: the one in its row, or else the only one with its name at its site.
- * @type {(network: Network, entry: Entry, all: [Network, Entry][]) => Network | undefined}
+ * The row of a pool that exists, and a further row for each DHCP range that the pool lacks.
+ * @type {(entry: Entry, network: Network) => Row[]}
  */
-function findTwin({ block, space, parent }, entry, all) {
-  if (block.bits === 32) return;
-  const others = all.filter(([it]) => it.block.bits === 32 && it.space === space && (!parent?.twin || it.parent === parent.twin));
-  const named = others.filter(
-    ([, it]) => it.name && it.name === entry.name.replace(/-v6$/, "") && it.settings.site === entry.settings.site,
+export function planExistingPool(entry, network) {
+  const { name, isSite, parent, pool } = network;
+  const { origin, settings } = entry;
+  /** @type {Row} */
+  const row = { origin, kind: isSite ? "site" : "subnet", state: "new", notes: [], body: { name }, network, inside: parent };
+  const { gateway, nameservers, dhcpRanges = [], problem } = readSettings(entry, network);
+  const vlan = parseVlan(settings.vlan ?? "").value;
+  if (problem || !pool) return [settle(row, "unclear", problem)];
+  if (gateway && gateway !== network.gateway) return [settle(row, "unclear", gatewayConflict(network, gateway))];
+  const wanted = statedValues(entry);
+  if (vlan) delete wanted["label:vlan"];
+  if (isAtSite(network, wanted["label:site"] ?? "")) delete wanted["label:site"];
+  if (typeof vlan === "number" && vlan !== network.vlan) wanted.vlan = vlan;
+  if (nameservers && String(nameservers) !== String(pool.status.dns?.nameservers))
+    wanted.dns = { ...pool.status.dns, nameservers };
+  const [domain, ranges] = [nameFrom(settings["vlan-domain"] ?? ""), readVlanRanges(settings["vlan-ranges"])];
+  if (domain && domain !== network.vlanDomain) wanted.vlanDomain = domain;
+  if (ranges && String(ranges) !== String(network.vlanRanges)) wanted.vlanRanges = ranges;
+  if (nameFrom(entry.name) && !name.startsWith(nameFrom(entry.name))) row.notes.push(`It is not named ${entry.name}.`);
+  if (entry.size && entry.size !== network.block.length) settle(row, "different", `It is a /${network.block.length}.`);
+  const missing = dhcpRanges.filter((range) => !isLeased(pool.dhcpRanges, range));
+  return [
+    comparePool(row, pool, wanted),
+    ...missing.map(
+      (cidr) =>
+        /** @type {Row} */ ({ origin, kind: "DHCP range", state: "new", notes: [], body: { cidr, pool: name }, inside: network }),
+    ),
+  ];
+}
+
+/** @type {(network: Network, gateway: string) => string} */
+export function gatewayConflict({ name, gateway: own }, gateway) {
+  return `${name} has ${own ? `the gateway ${own}` : "no gateway"}, but the row says ${gateway}.`;
+}
+
+/**
+ * Whether one of a pool's ranges contains an address or range.
+ * @type {(ranges: string[] | undefined, text: string) => boolean}
+ */
+export function isLeased(ranges, text) {
+  const inner = parseRange(text);
+  return Boolean(ranges?.map(parseRange).some((outer) => outer && inner && covers(outer, inner)));
+}
+
+/**
+ * The addresses that a row gives a pool. A dual-stack row has the gateways and ranges of both families.
+ * @param {Entry} entry
+ * @param {Network} network
+ * @returns {{gateway?: string, nameservers?: string[], dhcpRanges?: string[], problem?: string}}
+ */
+export function readSettings({ settings, block: own, subnet }, network) {
+  const { block } = network;
+  const { gateway = "", nameservers = "", "dhcp-range": dhcp = "" } = settings;
+  const [gateways, servers, ranges] = [gateway, nameservers, dhcp].map((text) =>
+    text && !NOTHING.test(text) ? readSetting(text, own ?? subnet) : [],
   );
-  return (others.find(([, it]) => it.origin === entry.origin) ?? (named.length === 1 ? named[0] : undefined))?.[0];
+  const isInside = (/** @type {Span} */ { first, last }) => ip.contains(block, first) && ip.contains(block, last);
+  const [router, second] = gateways?.filter(({ first }) => first.bits === block.bits) ?? [];
+  if (!gateways || second || (router && isRange(router))) return { problem: `The gateway "${gateway}" is not one address.` };
+  const [lowest, highest] = [gatewayAt("first", block).first, gatewayAt("last", block).first];
+  const isUsable = (/** @type {Span} */ span) => isInside(span) && span.first.first >= lowest && span.last.first <= highest;
+  if (router && !isUsable(router)) return { problem: `The gateway ${gateway} is not a host address of ${ip.cidr(block)}.` };
+  if (!servers || servers.some(isRange)) return { problem: `The name servers "${nameservers}" are not addresses.` };
+  const leased = ranges?.filter(({ first }) => first.bits === block.bits);
+  if (!leased?.every(isRange)) return { problem: `The DHCP range "${dhcp}" is not FIRST-LAST.` };
+  if (!leased.every(isUsable)) return { problem: `The DHCP range ${dhcp} is not among the host addresses of ${ip.cidr(block)}.` };
+  if (leased.some((span) => fills(span, block) || (router && covers(between(span.first, span.last), between(router.first)))))
+    return { problem: `The DHCP range ${dhcp} fills the subnet, or has its gateway.` };
+  if (network.isSite && !network.pool && (router || leased.length > 0))
+    return { problem: "It holds subnets, but has a gateway or a DHCP range." };
+  return {
+    gateway: router && ip.address(router.first),
+    nameservers: servers.length > 0 ? servers.map(spanText) : undefined,
+    dhcpRanges: leased.length > 0 ? leased.map(spanText) : undefined,
+  };
+}
+
+/**
+ * Whether a range may only show the usable addresses of its subnet.
+ * @type {(span: Span, block: ip.Prefix) => boolean}
+ */
+export function fills({ first, last }, block) {
+  return ip.size(block) - (last.first - first.first) <= 4n;
 }
 
 /** @type {(network: Network, entry: Entry, options: Options) => Row} */
 function newPool(network, entry, options) {
   const { name, block, space, parent, isSite } = network;
-  const { origin, settings, notes, labels } = entry;
+  const { origin, notes, labels } = entry;
   const cidr = ip.cidr(block);
+  const { graceSeconds, returnByName } = subnetDefaults(block);
   /** @type {Row["body"]} */
   const body = {
     name,
     ...(parent ? { parent: parent.name, cidr } : { space, cidrs: [cidr] }),
-    ...(isSite ? siteDefaults(block) : subnetDefaults(block, lineageOf(parent).find(({ pool }) => pool)?.pool)),
+    ...(isSite ? (options.addsSiteDefaults || entry.holds) && siteDefaults(block) : { usableOnly: true }),
+    ...(!isSite && options.addsGrace && { graceSeconds, returnByName }),
     description: entry.description || undefined,
     labels,
     annotations: {
@@ -86,17 +148,11 @@ function newPool(network, entry, options) {
   };
   /** @type {Row} */
   const row = { origin, kind: isSite ? "site" : "subnet", state: "new", notes, body, network, inside: parent };
-  const site = settings.site;
-  if (site && !isAtSite({ ...network, row }, site)) labels[labels.site ? "site-name" : "site"] = site;
   if (options.pool && !lineageOf(parent).some((it) => it.name === options.pool?.name))
     notes.push(`It is outside ${options.pool.name}.`);
-
-  const { gateway, nameservers, dhcpRanges, problem } = readSettings(entry, block);
+  const { gateway, nameservers, dhcpRanges, problem } = readSettings(entry, network);
   if (problem) return settle(row, "unclear", problem);
-  const chosen = gateway ?? (body.gateway && (options.gateway || body.gateway));
-  const inherits = lineageOf(parent).some((it) => it.gateway);
-  body.gateway = chosen === "none" ? (inherits ? "off" : undefined) : chosen;
-  network.gateway = gatewayAddress(chosen, block);
+  body.gateway = network.gateway = gateway;
   // A pool's own `dns` replaces all that it inherits.
   if (nameservers) body.dns = { ...lineageOf(parent).find(({ pool }) => pool)?.pool?.status.dns, nameservers };
   body.dhcpRanges = dhcpRanges;
@@ -104,82 +160,32 @@ function newPool(network, entry, options) {
 }
 
 /**
- * The addresses that a row gives a pool. A dual-stack row has the gateways and ranges of both families.
- * @param {Entry} entry
- * @param {ip.Prefix} block
- * @returns {{gateway?: string, nameservers?: string[], dhcpRanges?: string[], problem?: string}}
+ * Shows the gateway that a subnet inherits, or else adds the chosen one. No gateway is added where the sheet has an ordinary host.
+ * @type {(network: Network, entry: Entry, hosts: Entry[], options: Options) => void}
  */
-export function readSettings({ settings }, block) {
-  const { gateway = "", nameservers = "", "dhcp-range": dhcp = "" } = settings;
-  const rule = NOTHING.test(gateway) ? "none" : /^(first|last)$/i.exec(gateway)?.[0].toLowerCase();
-  const [gateways, servers, ranges] = [rule ? "" : gateway, nameservers, dhcp].map((text) =>
-    text && !NOTHING.test(text) ? readSetting(text, block) : [],
-  );
-  const [own, second] = gateways?.filter(({ first }) => first.bits === block.bits) ?? [];
-  if (!gateways || second || (own && isRange(own))) return { problem: `The gateway "${gateway}" is not one address.` };
-  if (!servers || servers.some(isRange)) return { problem: `The name servers "${nameservers}" are not addresses.` };
-  if (!ranges) return { problem: `The DHCP range "${dhcp}" is not FIRST-LAST.` };
-  const leased = ranges.filter(({ first }) => first.bits === block.bits).map(spanText);
-  return {
-    gateway: rule ?? (own && ip.address(own.first)),
-    nameservers: servers.length > 0 ? servers.map(spanText) : undefined,
-    dhcpRanges: leased.length > 0 ? leased : undefined,
-  };
-}
-
-/** @type {(gateway: string | undefined, block: ip.Prefix) => string | undefined} */
-function gatewayAddress(gateway, block) {
-  if (gateway !== "first" && gateway !== "last") return gateway === "none" ? undefined : gateway;
-  // A point-to-point link has no network or broadcast address.
-  const margin = ip.size(block) > 2n ? 1n : 0n;
-  const offset = gateway === "first" ? margin : ip.size(block) - 1n - (block.bits === 32 ? margin : 0n);
-  return ip.address({ ...block, first: block.first + offset });
+function addGateway(network, { settings }, hosts, options) {
+  const { block, row } = network;
+  const ancestor = lineageOf(network.parent).find(({ pool }) => pool)?.pool;
+  const { gateway: inherited, gatewayRule = "", flat } = ancestor?.status.cidrs[0] ?? {};
+  if (!row || network.isSite) return;
+  if (inherited)
+    network.gateway = flat || !/^(first|last)$/.test(gatewayRule) ? inherited : ip.address(gatewayAt(gatewayRule, block));
+  if (inherited || !options.gateway || settings.gateway || !subnetDefaults(block, ancestor).gateway) return;
+  const gateway = gatewayAt(options.gateway, block);
+  const holder = hosts.find(({ span, isFree }) => span && !isFree && covers(between(span.first, span.last), between(gateway)));
+  const isRouter = holder?.span && !isRange(holder.span) && meaningOf(holder.name) === "gateway";
+  if ((holder && !isRouter) || isLeased(row.body.dhcpRanges, ip.address(gateway)))
+    row.notes.push(`It gets no gateway, because the sheet has ${holder?.name || "a holder"} at ${ip.address(gateway)}.`);
+  else [row.body.gateway, network.gateway] = [options.gateway, ip.address(gateway)];
 }
 
 /**
- * Each setting that a row states, with the value that its pool has.
- * @type {(entry: Entry, network: Network) => [string, unknown, unknown][]}
+ * The "first" or "last" host address of a block.
+ * @type {(rule: string, block: ip.Prefix) => ip.Prefix}
  */
-export function statedSettings(entry, network) {
-  const { settings } = entry;
-  const { pool, row, block } = network;
-  const { gateway, nameservers, dhcpRanges } = readSettings(entry, block);
-  const vlan = parseVlan(settings.vlan ?? "").value ?? settings.vlan;
-  const storedVlan = network.vlan ?? pool?.labels?.vlan;
-  return [
-    ["gateway", gatewayAddress(gateway, block), network.gateway],
-    ["name servers", nameservers, (pool?.status ?? row?.body)?.dns?.nameservers],
-    ["DHCP range", dhcpRanges, (pool ?? row?.body)?.dhcpRanges?.join()],
-    ["VLAN", storedVlan && (vlan === "next" || typeof vlan === "object") ? storedVlan : vlan, storedVlan],
-    ["VLAN domain", nameFrom(settings["vlan-domain"] ?? ""), network.vlanDomain],
-    ["VLAN ranges", readVlanRanges(settings["vlan-ranges"]), network.vlanRanges?.join()],
-  ];
-}
-
-/** @type {(entry: Entry, network: Network) => Row} */
-export function comparePool(entry, network) {
-  const { name, block, isSite, parent } = network;
-  const { description, owner, labels = {}, annotations = {} } = /** @type {Record<string, any>} */ (network.pool);
-  const site = entry.settings.site;
-  /** @type {Row} */
-  const row = {
-    origin: entry.origin,
-    kind: isSite ? "site" : "subnet",
-    state: "new",
-    notes: [],
-    body: { name },
-    network,
-    inside: parent,
-  };
-  const { problem } = readSettings(entry, block);
-  if (problem) return settle(row, "unclear", problem);
-  return settleExisting(row, [
-    ["name", ![name, annotations.writtenName ?? ""].map(plain).includes(plain(entry.name)) && entry.name, name],
-    ["length", entry.size, block.length],
-    ["note", entry.description, description],
-    ["owner", entry.owner, owner ?? annotations.owner],
-    ["site", site && !isAtSite(network, site) && site, labels.site ?? parent?.name],
-    ...statedSettings(entry, network),
-    ...Object.entries(entry.labels).map(([key, value]) => /** @type {[string, string, unknown]} */ ([key, value, labels[key]])),
-  ]);
+function gatewayAt(rule, block) {
+  // A point-to-point link has no network or broadcast address.
+  const margin = ip.size(block) > 2n ? 1n : 0n;
+  const offset = rule === "first" ? margin : ip.size(block) - 1n - (block.bits === 32 ? margin : 0n);
+  return { ...block, first: block.first + offset, length: block.bits };
 }

@@ -8,32 +8,38 @@
 /**
  * @typedef {object} Grid
  * @property {string} name Empty for pasted text.
- * @property {{number: number, cells: string[], numeric?: number[]}[]} rows `numeric`: the columns with a number or date.
+ * @property {{number: number, cells: string[]}[]} rows
  * @property {string} [separator] Of a text.
  * @property {boolean} [isTyped] It consists of lines such as `voice /24 20`.
- * @property {{cells: string, lastRow: number}[]} [merges]
  * @property {string} [uncomputed] A formula's cell, if the sheet was saved without results.
  * @property {boolean} [isWide] Cells past the limit of columns are missing.
  * @property {boolean} [isHidden]
  * @property {boolean} [hasComments]
  */
 
-/** @typedef {{index: number, title: string, meaning: string}} Column The meaning is empty if the user must choose one. */
+/**
+ * @typedef {object} Column
+ * @property {number} index
+ * @property {string} title
+ * @property {string} meaning Empty if the user must choose one.
+ * @property {boolean} [isChosen] The user has set the meaning, as `--column` does.
+ * @property {string} [extra] What the console can make of a column that ipamctl leaves out.
+ * @property {boolean} [isCounter] Every row has a number here, which therefore says nothing about its address.
+ */
 
 /**
  * @typedef {object} Sheet
  * @property {Grid} grid
  * @property {boolean} isIncluded
+ * @property {boolean} isExport It has the format of the console's exports, which leaves nothing to choose.
  * @property {number} header The number of the row of headings, or 0.
  * @property {Column[]} columns
- * @property {string} holds "subnets" if its networks are sites. Like the next two, it is for rows that do not say.
- * @property {string} site
- * @property {string} space
+ * @property {string} space The VRF of all rows, if no column has one.
  */
 
 /** @typedef {{sheet: string, number: number}} Origin */
 
-/** @typedef {"gateway" | "vlan" | "vlan-domain" | "vlan-ranges" | "nameservers" | "dhcp-range" | "site"} Setting */
+/** @typedef {"gateway" | "vlan" | "vlan-domain" | "vlan-ranges" | "nameservers" | "dhcp-range"} Setting */
 
 /**
  * @typedef {object} Entry One network, host or range that a row names.
@@ -43,16 +49,20 @@
  * @property {number} [size] The prefix length of a pool that takes any free block.
  * @property {Span} [span] A host's address or range. Without one, it takes the next free address.
  * @property {Prefix} [subnet] The network that the row puts it in.
- * @property {string} subnetName
  * @property {boolean} [isImplied] A pool that has no row of its own.
- * @property {string} space Empty if the sheet does not say.
+ * @property {boolean} [isSecondary] It is not the first address of its row.
+ * @property {boolean} [isFree] A host that is not in use. Its subnet and gateway still count.
+ * @property {string} space
  * @property {string} holds "subnets", "hosts" or empty.
  * @property {string} name As it was written.
+ * @property {string} dnsName
+ * @property {{isShared: boolean, space?: string}} [suffix] What its name gets appended, because other rows have it too.
  * @property {string} owner
  * @property {string} description
  * @property {Labels} labels
  * @property {Partial<Record<Setting, string>>} settings Those of the pool, or of a host's subnet.
- * @property {Column[]} columns Those of its sheet. An empty cell can say that there is no value.
+ * @property {boolean} [mayBeDhcp] A range in the column of addresses.
+ * @property {boolean} [mayBeClaim] ipamctl claims its block if a pool contains it, because the heading is `cidr`.
  * @property {string[]} notes
  */
 
@@ -65,7 +75,6 @@
  * @property {Network} [parent]
  * @property {Pool} [pool] If it exists.
  * @property {Row} [row] If it is new.
- * @property {Network} [twin] The earlier half of its dual-stack pair.
  * @property {string} [gateway]
  * @property {number} [vlan]
  * @property {string} [vlanDomain]
@@ -75,26 +84,53 @@
 /**
  * @typedef {object} Row
  * @property {Origin} origin
- * @property {"site" | "subnet" | "DHCP range" | "host" | "block"} [kind]
- * @property {"new" | "added" | "unchanged" | "different" | "skipped" | "refused" | "unclear" | "unknown"} state
+ * @property {"site" | "subnet" | "DHCP range" | "host" | "block" | "reservation"} [kind]
+ * @property {"new" | "added" | "outdated" | "updated" | "unchanged" | "different" | "skipped" | "refused" | "unclear" | "unknown"} state
  * @property {string} [detail] The reason for the state.
  * @property {string[]} notes How the input was read, if that is not obvious.
  * @property {Record<string, any>} body The request that creates the object.
+ * @property {Record<string, any>} [cells] Of an export: the value of each column by field, or undefined for an empty cell.
+ * @property {Update} [update] How its object exists with other values.
+ * @property {boolean} [mayMove] A host of its name has an address that the import does not list.
  * @property {Network} [network] The pool that it is.
  * @property {Network} [inside] The pool that holds it.
  */
 
 /**
- * @typedef {object} Options
- * @property {Pool[]} pools The tenant's.
+ * @typedef {object} Update The requests that give an existing pool or claim the values of its row.
+ * @property {string} name The object's current name.
+ * @property {number} revision
+ * @property {number} [generation] Of a claim.
+ * @property {Record<string, unknown>} [patch]
+ * @property {{pool: unknown, cidr: string}} [move]
+ * @property {string} [newName]
+ * @property {[what: string, before: string | undefined, after: string | undefined][]} changes
+ */
+
+/**
+ * @typedef {object} Choices What the console adds to the result of `ipamctl import`. Without any, it adds nothing.
+ * @property {string} [gateway] "first" or "last", for new subnets whose rows have none.
+ * @property {boolean} [addsGrace] New subnets get the grace period of "Add a subnet".
+ * @property {boolean} [addsSiteDefaults] New sites get the VLAN domain and the subnet size of "Add a site".
+ * @property {boolean} [addsRouters] A host at a gateway's address is recorded as the router, instead of being skipped.
+ * @property {boolean} [addsColumns] Each column's `extra` counts.
+ * @property {number} [missingLength] The length of the IPv4 subnets to add around hosts that have none.
+ * @property {boolean} [takesNextFree] Whether a host without an address gets one.
+ * @property {boolean} [updates] Existing objects get the values of their rows.
+ */
+
+/**
+ * @typedef {object} Tenant
+ * @property {Pool[]} pools
  * @property {Pool} [pool] The one on whose page the import began.
  * @property {boolean} hasVlanField False at state version 6.
  * @property {boolean} [isLimited] The role is limited to pools, and so cannot start a VLAN domain.
- * @property {string} [gateway] "first", "last" or "none", for new subnets whose rows have none.
- * @property {number} [missingLength] The length of the IPv4 subnets to add around hosts that have none.
- * @property {boolean} [takesNextFree] Whether a host without an address gets one.
  * @property {(pool: string, taken: Prefix[], lengths: number[]) => Promise<(Prefix | string)[]>} findFree Asks the node for
  *   blocks of an existing pool. A string is a refusal.
  */
+
+/** @typedef {Tenant & Choices} Options */
+
+/** @typedef {{rows: Row[], asks: Partial<Record<keyof Choices, boolean>>}} Plan `asks` has the choices that would change a row. */
 
 export {};

@@ -5,15 +5,14 @@
 /** @import {Entry, Network, Options, Row} from "./types.js" */
 
 import { parseVlan, siteVlanDefaults } from "../lib/pool-defaults.js";
-import { has } from "./columns.js";
-import { isAtSite, lineageOf } from "./networks.js";
+import { lineageOf } from "./networks.js";
 import { settle } from "./outcome.js";
-import { nameFrom, plain } from "./words.js";
+import { nameFrom } from "./words.js";
 
 const ID_MAX = 4094;
 
 /**
- * Equal IDs within one import are shared. An ID that only another pool has is refused.
+ * Gives the new pools of a sheet their VLANs and domains.
  * @param {Map<Network, Entry>} added
  * @param {Networks} networks
  * @param {Row[]} existing The import's rows that add nothing.
@@ -21,27 +20,38 @@ const ID_MAX = 4094;
  */
 export function assignVlans(added, networks, existing, options) {
   const rows = [...added].flatMap(([network, entry]) => (network.row ? { network, entry, row: network.row } : []));
-  for (const { entry, row } of rows) {
+  rows.sort((one, other) => lineageOf(one.network).length - lineageOf(other.network).length);
+  for (const { network, entry, row } of rows) {
     const { value, problem } = parseVlan(entry.settings.vlan ?? "");
     if (problem) settle(row, "unclear", `"${entry.settings.vlan}" is not valid. ${problem}`);
     row.body.vlan = value;
-  }
-  rows.sort(
-    (one, other) =>
-      one.network.block.bits - other.network.block.bits || lineageOf(one.network).length - lineageOf(other.network).length,
-  );
-  for (const { network, entry, row } of rows) {
-    if (options.hasVlanField) setDomain(network, entry, row, networks, options);
+    if (typeof value === "number") row.body.labels.vlan = entry.settings.vlan;
+    else delete row.body.labels.vlan;
+    if (options.hasVlanField) setDomain(network, entry, row, options);
     else useLabel(network, entry, row);
-    if (row.body.vlan === "next" && network.twin?.row?.body.vlan) row.body.vlan = { sameAs: network.twin.name };
   }
+  shareVlans(
+    rows.map(({ row }) => row),
+    networks,
+    existing,
+  );
+}
+
+/**
+ * Equal IDs within one import are shared. An ID that only another pool has makes its row unclear.
+ * @param {Row[]} added The new pools.
+ * @param {Networks} networks
+ * @param {Row[]} existing The import's rows that add nothing.
+ */
+export function shareVlans(added, networks, existing) {
   const key = (/** @type {Network} */ { vlanDomain, vlan }) => `${vlanDomain} ${vlan}`;
   const listed = new Set(existing.flatMap(({ network }) => (network ? key(network) : [])));
   const holders = new Map(
     networks.all.filter(({ pool, vlan }) => pool && vlan && !pool.status.vlanInherited).map((it) => [key(it), it]),
   );
-  for (const { network, row } of rows.sort((one, other) => creationOrder(one.row, other.row))) {
-    const { vlan } = row.body;
+  for (const row of added.toSorted(creationOrder)) {
+    const [{ network }, { vlan }] = [row, row.body];
+    if (!network) continue;
     if (!vlan || row.state !== "new") network.vlan ??= network.parent?.vlan;
     else if (vlan === "next") {
       network.vlan = idsOf(network.vlanRanges).find((id) => !holders.has(`${network.vlanDomain} ${id}`));
@@ -56,7 +66,7 @@ export function assignVlans(added, networks, existing, options) {
       if (holder && (holder.row || listed.has(key(network)))) {
         row.body.vlan = { shared: vlan };
         row.notes.push(`It shares VLAN ${vlan} with ${holder.name}.`);
-      } else if (holder) settle(row, "refused", `${holder.name} has VLAN ${vlan}. To share it, write same-as:${holder.name}.`);
+      } else if (holder) settle(row, "unclear", `${holder.name} has VLAN ${vlan}. To share it, list that subnet too.`);
     }
     if (vlan && row.state === "new" && !holders.has(key(network))) holders.set(key(network), network);
   }
@@ -80,23 +90,16 @@ export function readVlanRanges(text) {
   return text ? text.replace(/\s*[-–]\s*/g, "-").split(/[\s,;]+/) : undefined;
 }
 
-/** @type {(network: Network, entry: Entry, row: Row, networks: Networks, options: Options) => void} */
-function setDomain(network, { settings, columns }, row, networks, { isLimited }) {
-  const { parent, twin, isSite } = network;
-  const { body } = row;
+/** @type {(network: Network, entry: Entry, row: Row, options: Options) => void} */
+function setDomain(network, { name, settings }, { body }, { isLimited, addsSiteDefaults }) {
+  const { parent, isSite } = network;
   const stated = settings["vlan-domain"] && (nameFrom(settings["vlan-domain"]) || settings["vlan-domain"]);
-  if (isSite && !isLimited) Object.assign(body, siteVlanDefaults(twin?.vlanDomain ?? network.name));
-  // A site without a prefix has no pool from which its subnets could inherit.
-  const site = !isSite && !isLimited && settings.site && !isAtSite(parent, settings.site) && nameFrom(settings.site);
-  if (site) Object.assign(body, siteVlanDefaults(site));
-  if (parent?.vlanRanges?.length || (stated && has({ columns }, "vlan-ranges"))) body.vlanRanges = undefined;
-  const peer = site && !stated && networks.all.find(({ vlanDomain }) => vlanDomain && plain(vlanDomain) === plain(site));
-  if (peer) Object.assign(body, { vlanDomain: peer.vlanDomain, vlanRanges: peer.vlanRanges });
+  // The halves of a dual-stack site have the same written name, and so share the domain.
+  if (isSite && addsSiteDefaults && !isLimited) Object.assign(body, siteVlanDefaults(nameFrom(name) || network.name));
+  if (parent?.vlanRanges?.length) body.vlanRanges = undefined;
   if (stated) body.vlanDomain = stated === parent?.vlanDomain ? undefined : stated;
   body.vlanRanges = readVlanRanges(settings["vlan-ranges"]) ?? body.vlanRanges;
   if (String(body.vlanRanges) === String(parent?.vlanRanges)) body.vlanRanges = undefined;
-  // The name in "Servers (8)" would otherwise be lost.
-  if (typeof body.vlan === "number" && settings.vlan?.endsWith(")")) body.labels.vlan = settings.vlan;
   network.vlanDomain = body.vlanDomain ?? parent?.vlanDomain;
   network.vlanRanges = body.vlanRanges ?? parent?.vlanRanges;
 }

@@ -2,7 +2,7 @@
 
 import words from "./words.json" with { type: "json" };
 
-/** A proposal replaces a heading's meaning. */
+/** `proposals` has headings that ipamctl recognizes by their words and cells, or that only the console has a use for. */
 const MEANINGS = new Map(
   [words.headings, words.proposals]
     .flatMap((lists) => Object.entries(lists))
@@ -15,14 +15,21 @@ const MEANINGS = new Map(
  * @returns {string}
  */
 export function meaningOf(heading) {
-  if (heading.startsWith("label:")) return heading;
-  const label = plain(heading).replace(/(id|number|nummer|nr|no)$/, "");
-  const whole = MEANINGS.get(plain(heading)) ?? (isAmong(words.labels, label) ? `label:${label}` : "");
-  // A site is a parent here, and a VLAN a field.
+  const label = [plain(heading), plain(heading).replace(/(id|number|nummer|nr|no)$/, "")].find((it) => isAmong(words.labels, it));
+  const whole = MEANINGS.get(plain(heading)) ?? (label ? `label:${label}` : "");
   if (whole || !/[/(&]/.test(heading)) return whole.replace(/^label:(site|vlan)$/, "$1");
   // Alternatives, as in "Device/Host".
   const parts = heading.split(/[/(&]/).map(meaningOf);
-  return parts.every(Boolean) ? (parts.find((part) => part === "name") ?? parts[0] ?? "") : "";
+  if (!parts.every(isFreeText)) return "";
+  return parts.find((part) => part === "name" || part === "label:dns-name") ? "name" : (parts[0] ?? "");
+}
+
+/**
+ * Whether a column with this meaning has text that people write.
+ * @param {string} meaning
+ */
+export function isFreeText(meaning) {
+  return /^(name|owner|description|site|vlan|label:.*)$/.test(meaning);
 }
 
 /** @param {string} text */
@@ -41,11 +48,12 @@ export function saysDhcp(text) {
 
 /** @param {string} cell People write a dash or "n/a" for nothing. */
 export function hasValue(cell) {
-  return !/^([-–—]*|n\/a|\[\])$/i.test(cell);
+  return !/^(n\/a|\[\])?$/i.test(cell.replace(/^[-–—#]+|(?<![-–—#])[-–—#]+$/g, ""));
 }
 
 /** @param {string} heading */
 export function labelKey(heading) {
+  if (heading.startsWith("label:")) return heading.slice("label:".length);
   return /^[a-z\d][\w./-]*$/.test(heading) ? heading : nameFrom(heading).toLowerCase() || plain(heading);
 }
 

@@ -69,9 +69,14 @@ async function readSheets(zip) {
  * @param {Shared} shared
  */
 function readCells(sheet, shared) {
-  /** @type {Map<number, Required<Grid["rows"][number]>>} */
+  /** @type {Map<number, Grid["rows"][number]>} */
   const rows = new Map();
   let [number, characters, uncomputed, hasResults, isWide] = [0, 0, "", false, false];
+  /** @param {string} text Any number of cells can refer to one long string. */
+  function count(text) {
+    characters += text.length;
+    if (characters > UNPACKED_BYTES_MAX) throw new UnreadableFile(`has more than ${UNPACKED_BYTES_MAX >> 20} MiB of text`);
+  }
   for (const line of below(sheet, "sheetData", "row")) {
     // A row or cell without a reference follows the one before it.
     number = Number(line.getAttribute("r") ?? number + 1);
@@ -79,29 +84,39 @@ function readCells(sheet, shared) {
     for (const cell of below(line, "c")) {
       const reference = cell.getAttribute("r");
       [column, number] = reference ? position(reference) : [column + 1, number];
-      const { text, isNumber } = readValue(cell, shared);
+      const text = readValue(cell, shared);
       const [formula] = below(cell, "f");
       // Libraries that cannot compute a formula save no result, or 0 even for text.
       const isMissing = text === "0" ? /&|CONCAT/.test(formula?.textContent ?? "") : !text && cell.getAttribute("t") !== "str";
       if (formula && isMissing) uncomputed ||= reference ?? `row ${number}`;
       else if (formula && text !== "0") hasResults = true;
-      // Any number of cells can refer to one long string.
-      characters += text.length;
-      if (characters > UNPACKED_BYTES_MAX) throw new UnreadableFile(`has more than ${UNPACKED_BYTES_MAX >> 20} MiB of text`);
+      count(text);
       if (!text.trim()) continue;
       isWide ||= column >= COLUMNS_MAX;
       if (column >= COLUMNS_MAX) continue;
-      const row = rows.get(number) ?? { number, cells: [], numeric: [] };
+      const row = rows.get(number) ?? { number, cells: [] };
       rows.set(number, row);
       while (row.cells.length < column) row.cells.push("");
       row.cells[column] = text.trim();
-      if (isNumber) row.numeric.push(column);
     }
   }
-  const merges = below(sheet, "mergeCells", "mergeCell").map((merge) => merge.getAttribute("ref") ?? "");
+  const sorted = [...rows.values()].sort((one, other) => one.number - other.number);
+  const indexes = new Map(sorted.map((row, index) => [row.number, index]));
+  // A merged cell applies to each of its rows.
+  for (const merge of below(sheet, "mergeCells", "mergeCell")) {
+    const [from = "", to = from] = (merge.getAttribute("ref") ?? "").split(":");
+    const [[column, top], [, bottom]] = [position(from), position(to)];
+    const text = rows.get(top)?.cells[column];
+    if (!text) continue;
+    for (let index = Number(indexes.get(top)) + 1; Number(sorted[index]?.number) <= bottom; index++) {
+      const cells = sorted[index]?.cells ?? [];
+      while (cells.length < column) cells.push("");
+      cells[column] = text;
+      count(text);
+    }
+  }
   return {
-    rows: [...rows.values()].sort((one, other) => one.number - other.number),
-    merges: merges.map((cells) => ({ cells, lastRow: position(cells.split(":").at(-1) ?? "")[1] })),
+    rows: sorted,
     uncomputed: hasResults ? "" : uncomputed,
     isWide,
   };
@@ -110,25 +125,24 @@ function readCells(sheet, shared) {
 /**
  * @param {Element} cell
  * @param {Shared} shared
- * @returns {{text: string, isNumber?: boolean}} A date is a number too.
  */
 function readValue(cell, { strings, dateStyles, is1904 }) {
   const [inline] = below(cell, "is");
   const [type, value] = [cell.getAttribute("t"), below(cell, "v")[0]?.textContent?.trim()];
-  if (inline) return { text: richText(inline) };
-  if (!value) return { text: "" };
+  if (inline) return richText(inline);
+  if (!value) return "";
   if (type === "s") {
     const text = strings[Number(value)];
     if (text === undefined) throw new Error(`the string ${value} is missing`);
-    return { text };
+    return text;
   }
-  if (type === "b") return { text: String(isTrue(value)) };
-  if ((type && type !== "n") || Number.isNaN(Number(value))) return { text: unescapeText(value), isNumber: type === "d" };
+  if (type === "b") return String(isTrue(value));
+  if ((type && type !== "n") || Number.isNaN(Number(value))) return unescapeText(value);
   const number = Number(value);
   // Excel counts 29 February 1900, which did not exist.
   const epoch = is1904 ? Date.UTC(1904, 0, 1) : Date.UTC(1899, 11, number < 60 ? 31 : 30);
   const date = dateStyles[Number(cell.getAttribute("s") ?? -1)] && new Date(epoch + Math.round(number * DAY_MS)).toJSON();
-  return { text: date ? date.replace(/T.*/, "") : String(number), isNumber: true };
+  return date ? date.replace(/T.*/, "") : String(number);
 }
 
 /**
@@ -159,7 +173,7 @@ function richText(item) {
 
 /** @param {string} text It has `_x000D_` for a character that XML cannot hold. */
 function unescapeText(text) {
-  return text.replace(/_x(00[\dA-Fa-f]{2})_/g, (_, code) => String.fromCharCode(Number.parseInt(code, 16)));
+  return text.replace(/_x([\dA-Fa-f]{4})_/g, (_, code) => String.fromCharCode(Number.parseInt(code, 16)));
 }
 
 /** @param {string | null | undefined} value */

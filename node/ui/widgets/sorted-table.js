@@ -6,6 +6,7 @@
 /** @import {Column, SortKey} from "./chosen-columns.js" */
 /** @import {Filter} from "./filter-form.js" */
 /** @import {SelectionSpec} from "./selection.js" */
+/** @import {ExportedFile} from "./export-menu.js" */
 
 import { h } from "../lib/dom.js";
 import { count } from "../lib/format.js";
@@ -34,7 +35,7 @@ import { rowSelection } from "./selection.js";
  *   says which others could not be read.
  * @property {(row: Row) => import("../lib/match.js").Searchable} searchable
  * @property {SelectionSpec<Row>} selection
- * @property {Record<string, (rows: Row[], filters: Params) => Promise<[name: string, records: string[]]>>} exports By label.
+ * @property {Record<string, (rows: Row[], filters: Params) => Promise<[name: string, file: ExportedFile]>>} exports By label.
  */
 
 const collator = new Intl.Collator("en", { numeric: true });

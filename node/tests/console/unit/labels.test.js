@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { labelFilter, labelKeys, labelTerm, withLabelColumns } from "../../../ui/lib/labels.js";
+import { labelFilter, labelKeys, labelTerm } from "../../../ui/lib/labels.js";
 
 test("a term needs the whole value of a known label", () => {
   for (const [query, matches, rest] of [
@@ -24,7 +24,7 @@ test("the link of a cell selects exactly its value", () => {
   }
 });
 
-test("labels become columns by frequency, and replace no other column", () => {
+test("labels become columns by frequency", () => {
   const keys = labelKeys([{ labels: { Name: "", rack: "", 7: "", mac: "" } }, { labels: { rack: "" } }, {}], ["mac"]);
-  assert.deepEqual(Object.keys(withLabelColumns({ Name: () => "" }, keys)), ["Name", "rack", "label:7", "label:Name"]);
+  assert.deepEqual(keys, ["rack", "7", "Name"]);
 });

@@ -1,7 +1,8 @@
 // Plans an import without a browser or a node.
 
 import * as ip from "../../../ui/lib/ip.js";
-import { findProblem, proposeSheets } from "../../../ui/sheet/columns.js";
+import { proposeSheets } from "../../../ui/sheet/columns.js";
+import { findProblem } from "../../../ui/sheet/layout.js";
 import { planImport } from "../../../ui/sheet/plan.js";
 
 /** An existing pool. With a parent, it is a subnet whose gateway is the first address. */
@@ -17,14 +18,14 @@ export function pool(name, cidr, parent, status = {}) {
 /** The rows for the proposed columns, and a line for each. A sheet that cannot be read gives only its problem. */
 export async function plan(grids, options = {}) {
   const sheets = proposeSheets(grids, "");
-  const problem = sheets.map(findProblem).find(Boolean);
+  const problem = sheets.map((sheet) => findProblem(sheet, sheets)).find(Boolean);
   if (problem) return { rows: [], lines: [`${problem.needsCommand ? "ipamctl" : "question"}: ${problem.text}`] };
   const { rows } = await planImport(sheets, { pools: [], hasVlanField: true, ...options });
   return { rows, lines: rows.map(describe) };
 }
 
-function describe({ state, detail, kind, body, network, inside }) {
-  if (state !== "new") return [state, detail].filter(Boolean).join(": ");
+function describe({ state, detail, update, kind, body, network, inside }) {
+  if (state !== "new") return [state, detail ?? update?.changes.map(([what]) => what)].filter(Boolean).join(": ");
   const { space } = network ?? inside;
   const words = [
     kind,
@@ -39,7 +40,9 @@ function describe({ state, detail, kind, body, network, inside }) {
     body.inDhcpRange && "fixed",
     body.owner && `of ${body.owner}`,
     body.description && JSON.stringify(body.description),
-    ...Object.entries(body.labels ?? {}).map((pair) => pair.join("=")),
+    ...Object.entries(body.labels ?? {})
+      .filter(([key]) => !network || key !== "vlan")
+      .map((pair) => pair.join("=")),
   ];
   return words.filter(Boolean).join(" ");
 }

@@ -74,6 +74,11 @@ impl Inventory {
         self.index.existing()
     }
 
+    /// Whether a pool is closed, or may be: another tenant's pool is not in the inventory.
+    pub(crate) fn is_pool_closed_or_unknown(&self, pool: &str) -> bool {
+        self.pools().get(pool).is_none_or(Pool::is_closed)
+    }
+
     /// Adds a claim. `restore_revision` is the first revision after the restore.
     pub(crate) fn add_claim(&mut self, claim: &Claim, restore_revision: u64) {
         let held = ClaimSummary::from_claim(claim, restore_revision);

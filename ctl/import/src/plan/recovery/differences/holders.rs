@@ -142,7 +142,7 @@ impl<'a> RecoveryDiff<'a> {
             if held.pool == pool && held.block == block && same_owner && !is_superseded {
                 if claim.exported.is_some()
                     && held.is_from_backup
-                    && self.is_pool_closed_or_unknown(&held.pool)
+                    && self.inventory.is_pool_closed_or_unknown(&held.pool)
                 {
                     if labelled_macs(&claim.labels) != held.macs
                         || labelled_dns_name(&claim.labels) != held.dns_name
@@ -203,7 +203,7 @@ impl<'a> RecoveryDiff<'a> {
 
     /// Whether a row replaces its namesake even at the same block and with the same owner.
     fn is_superseded(&self, location: &RowRef, claim: &ClaimCreate, held: &ClaimSummary) -> bool {
-        let is_closed = self.is_pool_closed_or_unknown(&held.pool);
+        let is_closed = self.inventory.is_pool_closed_or_unknown(&held.pool);
         // The server updates only the backup's claims in place, and only from an export.
         let is_updated = is_closed && held.is_from_backup && claim.exported.is_some();
         // An export shows that the claim was released and made again, or that its lease was removed.
@@ -234,7 +234,7 @@ impl<'a> RecoveryDiff<'a> {
         let ended = blocking.iter().filter(|held| {
             held.is_from_backup
                 && !held.is_reservation
-                && self.is_pool_closed_or_unknown(&held.pool)
+                && self.inventory.is_pool_closed_or_unknown(&held.pool)
         });
         let ended: Vec<&str> = ended.map(|held| held.name.as_str()).collect();
         self.ended_claims.extend(ended);
@@ -253,7 +253,9 @@ impl<'a> RecoveryDiff<'a> {
     ) {
         if self.inventory.ranges.get(name) == Some(&block) {
             if claim.exported.is_some()
-                && self.is_pool_closed_or_unknown(&shown(claim.pool.as_ref()))
+                && self
+                    .inventory
+                    .is_pool_closed_or_unknown(&shown(claim.pool.as_ref()))
             {
                 self.confirmations.push(ClaimCreate {
                     recovery: true,
@@ -274,7 +276,7 @@ impl<'a> RecoveryDiff<'a> {
         held: &ClaimSummary,
         block: Prefix,
     ) -> Option<String> {
-        if !self.is_pool_closed_or_unknown(&held.pool) {
+        if !self.inventory.is_pool_closed_or_unknown(&held.pool) {
             return Some(format!(
                 "the pool is open and has {}; release that claim if the file is right",
                 held.short_description()

@@ -204,7 +204,7 @@ impl<'a> RecoveryDiff<'a> {
         if is_first
             && held.is_from_backup
             && !held.is_reservation
-            && self.is_pool_closed_or_unknown(&held.pool)
+            && self.inventory.is_pool_closed_or_unknown(&held.pool)
         {
             self.confirmations.push(ClaimCreate {
                 name: Some(held.name.clone()),
@@ -216,11 +216,6 @@ impl<'a> RecoveryDiff<'a> {
                 ..ClaimCreate::default()
             });
         }
-    }
-
-    /// Another tenant's pool is not in the inventory, and may be closed.
-    fn is_pool_closed_or_unknown(&self, pool: &str) -> bool {
-        self.inventory.pools().get(pool).is_none_or(Pool::is_closed)
     }
 
     /// The number of rows that cannot be read or applied.

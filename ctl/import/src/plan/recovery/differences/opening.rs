@@ -32,7 +32,7 @@ impl RecoveryDiff<'_> {
             .union(&self.described_pools)
             .chain(doubted)
             .collect();
-        pools.retain(|it| !it.is_empty() && self.is_pool_closed_or_unknown(it));
+        pools.retain(|it| !it.is_empty() && self.inventory.is_pool_closed_or_unknown(it));
         // A row may name a new pool by its former name.
         for alias in self.pools.iter().flat_map(|(_, it)| &it.aliases) {
             pools.remove(&alias.name);

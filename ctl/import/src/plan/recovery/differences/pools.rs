@@ -143,7 +143,10 @@ impl RecoveryDiff<'_> {
             .flat_map(|block| self.inventory.overlapping(&parent, block))
             .collect();
         // A complete export has every reservation that still exists.
-        if is_export && self.is_complete(location) && self.is_pool_closed_or_unknown(&parent) {
+        if is_export
+            && self.is_complete(location)
+            && self.inventory.is_pool_closed_or_unknown(&parent)
+        {
             let is_ended = |held: &&&ClaimSummary| held.is_reservation && held.is_from_backup;
             self.pool_blockers.extend(blocking.iter().filter(is_ended));
         }

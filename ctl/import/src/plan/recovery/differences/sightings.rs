@@ -60,7 +60,8 @@ impl<'a> RecoveryDiff<'a> {
         // If a holder has only a part of a sighted block, the check of the result reports the rest.
         let remaining = self.remaining_claims(pool, block);
         for held in &remaining {
-            let is_unconfirmed = held.is_from_backup && self.is_pool_closed_or_unknown(pool);
+            let is_unconfirmed =
+                held.is_from_backup && self.inventory.is_pool_closed_or_unknown(pool);
             let Some(host) = held.host.as_ref().filter(|_| is_unconfirmed) else {
                 self.record_claim_in_use(held, claim.ttl_seconds);
                 continue;

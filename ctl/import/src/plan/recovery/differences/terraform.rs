@@ -87,7 +87,7 @@ impl RecoveryDiff<'_> {
                 && held.marker.as_ref() == marker
                 && held.block.contains(block)
                 // An earlier run may have had an older state, and the resource would not recognize another owner.
-                && (held.is_from_backup || held.owner == claim.owner || !self.is_pool_closed_or_unknown(pool))
+                && (held.is_from_backup || held.owner == claim.owner || !self.inventory.is_pool_closed_or_unknown(pool))
         });
         if let Some(held) = own {
             self.record_claim_in_use(held, None);

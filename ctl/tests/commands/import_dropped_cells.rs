@@ -59,6 +59,14 @@ async fn range_with_two_dashes_is_not_reduced_to_its_ends() {
 }
 
 #[tokio::test]
+async fn range_that_begins_outside_all_pools_is_not_dropped() {
+    let sheet = |last| format!("Name,Subnet,From,To\nlab,10.61.1.0/24,10.61.0.2,{last}\n");
+    let flags = "--column From=reserved-first --column To=reserved-last";
+    check(&sheet("10.61.1.100"), flags, 1, &["10.61.0.2-10.61.1.100"]).await;
+    check(&sheet("10.61.0.100"), flags, 0, &["not in any pool"]).await;
+}
+
+#[tokio::test]
 async fn lists_and_other_numbers_are_no_range() {
     for (heading, cell, flags, claims) in [
         (
@@ -98,6 +106,8 @@ async fn lists_and_other_numbers_are_no_range() {
             "10.61.0.128/26",
         ),
         ("DHCP", "DHCPv4 and DHCPv6", "", ""),
+        ("DHCP", "10.61.0.1 (vmnet8)", "", ""),
+        ("DHCP", "10.61.0.1 (router 2)", "", ""),
         ("VLAN-Range", "10-20", "", ""),
         ("Port-Range", "1-24", "", ""),
         ("Range", "1-254", "", ""),
@@ -108,13 +118,71 @@ async fn lists_and_other_numbers_are_no_range() {
 }
 
 #[tokio::test]
+async fn exception_is_not_read_as_the_range() {
+    let cell = "All except 10.61.0.1 - 10.61.0.49";
+    let message = ["says which addresses it leaves out"];
+    for flags in ["", "--column DHCP=dhcp-range", "--column DHCP=reserved"] {
+        check(&network_with("DHCP", cell), flags, 1, &message).await;
+    }
+    check(&network_with("DHCP", cell), "--column DHCP=ignore", 0, &[]).await;
+    let text = format!("Name,IP\nlan,10.61.0.0/24\nDHCP range,{cell}\n");
+    check(&text, "", 1, &message).await;
+}
+
+#[tokio::test]
+async fn network_that_uses_dhcp_without_a_range_is_reported() {
+    let message = "warning: ";
+    for (heading, cell, is_reported) in [
+        ("DHCP", "yes", true),
+        ("Description", "DHCP dynamic pool", true),
+        ("DHCP", "no", false),
+        ("Description", "no DHCP", false),
+        ("DHCP", "10.61.0.100-199", false),
+    ] {
+        let (outcome, _) = dry_run(&[], &network_with(heading, cell), "").await;
+        assert_eq!(
+            outcome.stderr.contains(message),
+            is_reported,
+            "{cell}: {}",
+            outcome.stderr
+        );
+    }
+}
+
+#[tokio::test]
+async fn range_among_hosts_is_advised_to_rename_its_row() {
+    let text =
+        |name| format!("Name,IP\nlan,10.61.0.0/24\n{name},10.61.0.50-10.61.0.99\nnas,10.61.0.5\n");
+    check(
+        &text("Current DHCP pool"),
+        "",
+        0,
+        &["name its row \"DHCP range\""],
+    )
+    .await;
+    check(&text("DHCP range"), "", 0, &["would get the DHCP range"]).await;
+}
+
+#[tokio::test]
+async fn column_of_hosts_under_another_networks_heading_is_reported() {
+    let text = "Last Octet,a (10.66.1.x),b (10.66.2.x)\n.101,n1,n2\n.102,n3,n4\n";
+    let text = format!("Site 10.66.1.0/24\n{text}");
+    check(&text, "", 0, &["warning: ", "10.66.2.101 stays free"]).await;
+    let (outcome, _) = dry_run(&[], &text.replace("b (10.66.2.x)", "b"), "").await;
+    assert!(!outcome.stderr.contains("warning"), "{}", outcome.stderr);
+}
+
+#[tokio::test]
 async fn one_missing_mask_stops_at_its_line() {
     let text = "north,10.66.0.0,23\nsouth,10.66.2.0,23\neast,10.66.4.0,24\nwest,10.66.8.0,22\nannex,10.66.12.0,24\nplanned,10.66.16.0,\n";
     check(
         text,
         "",
         1,
-        &["line 6: 10.66.16.0 is a network without a length"],
+        &[
+            "line 6: 10.66.16.0 is a network without a length",
+            "Add the length to the row",
+        ],
     )
     .await;
     // Hosts need no mask of their own.

@@ -50,6 +50,9 @@ const HEADING_HINT_WORDS: &[(&str, ColumnMeaning)] = &[
 /// Words that mark a range as reserved.
 pub(crate) const RESERVED_RANGE_KEYWORDS: &str = "dhcp pool scope dynamic reserv exclu";
 
+/// Words in a heading that say that each cell is a range, and not a list of addresses.
+pub(crate) const RANGE_HEADING_WORDS: &str = "range bereich plage rango pool pools scope";
+
 /// Words in a heading that show that the column's numbers are not parts of addresses, as in `VLAN range` or `Reserved until`.
 pub(crate) const QUANTITY_HEADING_WORDS: &str = "vlan vlans vid vni asn port ports date datum time until by for name size count total option options";
 

@@ -18,7 +18,7 @@ use crate::facts::origin::SourceLine;
 use crate::facts::skip_reason::SkipReason;
 use crate::grid::TableSource;
 use crate::inventory::pools::ImportPoolIndex;
-use crate::mapping::field::ColumnMeaning;
+use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::scanner::{AddressOccurrence, ScannedAddresses, scan_address_tokens};
 use crate::text::address::{self, AddressItem, AddressSpan};
 
@@ -389,7 +389,8 @@ fn outcome_by_column(
             }
             (_, Some((ColumnMeaning::Reference, _))) => SkipReason::Reference,
             (_, Some((ColumnMeaning::First | ColumnMeaning::Last, _)))
-                if is_network_row(entries, table, row) =>
+                if is_network_row(entries, table, row)
+                    && column.is_some_and(|it| it.usage != Usage::Reserved) =>
             {
                 SkipReason::NetworkBounds
             }
@@ -463,8 +464,8 @@ fn summarize_outcomes(
             AddressOutcome::Pool => results.push(counted(*count, "pool")),
             AddressOutcome::Claim | AddressOutcome::Native => results.push(counted(*count, "claim")),
             AddressOutcome::DhcpRange => results.push(counted(*count, "DHCP range")),
-AddressOutcome::WithoutPool => results.push(format!("{count} without a pool")),
-AddressOutcome::Gateway => results.push(counted(*count, "gateway")),
+            AddressOutcome::WithoutPool => results.push(format!("{count} without a pool")),
+            AddressOutcome::Gateway => results.push(counted(*count, "gateway")),
             AddressOutcome::Reservation => results.push(counted(*count, "reservation")),
             AddressOutcome::Skipped(reason) => {
                 results.push(format!("{count} skipped ({})", reason.text()));

@@ -127,7 +127,7 @@ impl ClassifiedTable {
                 self.column_setting(at, "ignore")
             ),
             FaultKind::NoLength => format!(
-                "Use {}, or {} if the column has hosts",
+                "Add the length to the row, or use {}. If the column has hosts, use {}",
                 self.table_setting("mask or ipv6-mask = LENGTH"),
                 self.column_setting(at, "cidr")
             ),

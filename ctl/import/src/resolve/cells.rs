@@ -6,8 +6,8 @@ use super::bounds::shows_only_bounds;
 use super::clouds::provider_reserved_addresses;
 use super::columns::TableColumn;
 use super::damage::{
-    require_matching_broadcast, require_one_network, require_unconverted_cells,
-    require_well_formed_addresses,
+    require_matching_broadcast, require_no_exception, require_one_network,
+    require_unconverted_cells, require_well_formed_addresses,
 };
 use super::free_rows::{has_evidence_of_use, reason_row_is_unused};
 use super::mentions::{
@@ -56,6 +56,7 @@ fn read_row_addresses(cells: &RowCells<'_>, record: &mut RowAddresses) -> Result
         return Err(RowFault::of_row(text.unwrap_or_default()));
     }
     require_unconverted_cells(cells)?;
+    require_no_exception(cells)?;
     require_no_host_among_networks(cells)?;
     let parts = &mut record.spans;
     read_own_addresses(cells, parts)?;

@@ -8,10 +8,13 @@ use ipam_types::prefix::Prefix;
 use crate::grid::ImportTable;
 use crate::mapping::column_statistics::ColumnStatistics;
 use crate::mapping::field::{ColumnMeaning, Field, Usage};
-use crate::mapping::vocabulary::known_heading_meaning;
+use crate::mapping::vocabulary::{
+    QUANTITY_HEADING_WORDS, RANGE_HEADING_WORDS, RESERVED_RANGE_KEYWORDS, guess_heading_meaning,
+    known_heading_meaning,
+};
 use crate::mapping::{ColumnMapping, TableFormat, TableMapping};
 use crate::text::address::{AddressItem, AddressSpan};
-use crate::text::words::label_key;
+use crate::text::words::{heading_has_any_word, label_key};
 
 #[derive(Debug, Default)]
 pub(super) struct TableColumn {
@@ -227,6 +230,29 @@ impl TableColumns {
 }
 
 impl TableColumn {
+    /// Whether the column is read or headed as a range, and the user has not excluded it.
+    pub(super) fn is_for_ranges(&self) -> bool {
+        use ColumnMeaning::{
+            Address, Description, First, Gateway, Ignored, Label, Last, Name, Network, Other,
+            Reference, Reserved, Unknown,
+        };
+        let has_any = |words| heading_has_any_word(&self.heading, words);
+        let is_headed = || {
+            (has_any(RANGE_HEADING_WORDS) || has_any(RESERVED_RANGE_KEYWORDS))
+                && !has_any(QUANTITY_HEADING_WORDS)
+                && !matches!(guess_heading_meaning(&self.heading), Reference | Gateway)
+        };
+        match self.meaning {
+            Reserved | First | Last => true,
+            Address | Network | Other | Unknown => is_headed(),
+            // With `ignore`, or with `literal` on a column of text, the user has said that the addresses stay free.
+            Ignored | Name | Description | Label(_) => {
+                !self.is_literal && self.usage != Usage::Unchecked && is_headed()
+            }
+            _ => false,
+        }
+    }
+
     /// Turns a gateway with a length, such as `10.0.0.1/24`, into its network, if the column has the field `network-gateway`.
     pub(super) fn as_network(&self, item: AddressItem) -> AddressItem {
         match item {

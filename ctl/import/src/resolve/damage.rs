@@ -13,6 +13,9 @@ use crate::text::formula_escape::is_month;
 use crate::text::sanitize_names::has_foreign_letters;
 use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
 
+/// Words after which a cell names the addresses that it does not include.
+const EXCEPTION_WORDS: &str = "except excluding but außer ausser ausgenommen";
+
 /// Fails if a spreadsheet has converted a cell in or beside a column of addresses to a number, a date or an error.
 pub(super) fn require_unconverted_cells(cells: &RowCells<'_>) -> Result<(), RowFault> {
     if cells.table.native.is_some() || !cells.table.is_hand_written() {
@@ -71,6 +74,24 @@ pub(super) fn require_well_formed_addresses(cells: &RowCells<'_>) -> Result<(), 
             && (column.is_certain() || column.content.is_majority(column.content.mentions))
         {
             address::parse_address_cell(cell, "").map_err(|text| RowFault::new(at, text))?;
+        }
+    }
+    Ok(())
+}
+
+/// Fails if a cell of addresses begins with an exception, as in `all except 10.0.0.1-49`. The import would read the opposite.
+pub(super) fn require_no_exception(cells: &RowCells<'_>) -> Result<(), RowFault> {
+    for (at, cell) in cells.non_empty().filter(|_| cells.table.is_hand_written()) {
+        let column = cells.column(at);
+        let opening = &cell[..cell.find(|it: char| it.is_ascii_digit()).unwrap_or(0)];
+        let mut words = opening.split(|it: char| !it.is_alphabetic());
+        if words.any(|it| !it.is_empty() && word_list_contains(EXCEPTION_WORDS, &it.to_lowercase()))
+            && (column.meaning == ColumnMeaning::Address || column.is_for_ranges())
+        {
+            let text = format!(
+                "{cell:?} says which addresses it leaves out, instead of which it includes"
+            );
+            return Err(RowFault::new(at, text));
         }
     }
     Ok(())

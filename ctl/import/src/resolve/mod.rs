@@ -52,6 +52,7 @@ mod table;
 mod table_network;
 mod tables;
 mod text_rows;
+mod warnings;
 
 pub(crate) use self::accounting::account_for_addresses;
 pub(crate) use self::assignment::{Assignment, assign_addresses};

@@ -8,20 +8,18 @@ use ipam_types::prefix::Prefix;
 use super::assignment::Assignment;
 use super::bounds::shows_only_bounds;
 use super::columns::TableColumn;
+use super::entries::EntryDisposition;
 use super::row_addresses::AddressRole;
 use super::table::{ClassifiedTable, RowCells};
 use crate::grid::TableSource;
 use crate::inventory::pools::ImportPoolIndex;
 use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::mapping::vocabulary::{
-    QUANTITY_HEADING_WORDS, RESERVED_RANGE_KEYWORDS, guess_heading_meaning,
+    RANGE_HEADING_WORDS, RESERVED_RANGE_KEYWORDS, guess_heading_meaning,
 };
 use crate::text::address::{AddressSpan, is_mac, possible_ranges};
 use crate::text::status_words::{is_date_or_time, says_only_dynamic};
 use crate::text::words::heading_has_any_word;
-
-/// Words in a heading that say that each cell is a range, and not a list of addresses.
-const RANGE_HEADING_WORDS: &str = "range bereich plage rango pool pools scope";
 
 /// A column to which the rule applies.
 #[derive(Debug)]
@@ -43,7 +41,7 @@ pub(super) fn range_columns(table: &ClassifiedTable) -> Vec<RangeColumn> {
     }
     let columns = &table.columns.columns;
     let mut indexes = table.columns.order.clone();
-    indexes.retain(|at| !table.is_native_column(*at) && is_range_column(&columns[*at]));
+    indexes.retain(|at| !table.is_native_column(*at) && columns[*at].is_for_ranges());
     let is_end = |at: usize, end: ColumnMeaning| {
         indexes.contains(&at) && guess_heading_meaning(&columns[at].heading) == end
     };
@@ -73,28 +71,6 @@ pub(super) fn range_columns(table: &ClassifiedTable) -> Vec<RangeColumn> {
         }
     });
     found.collect()
-}
-
-fn is_range_column(column: &TableColumn) -> bool {
-    use ColumnMeaning::{
-        Address, Description, First, Gateway, Ignored, Label, Last, Name, Network, Other,
-        Reference, Reserved, Unknown,
-    };
-    let has_any = |words| heading_has_any_word(&column.heading, words);
-    let is_headed = || {
-        (has_any(RANGE_HEADING_WORDS) || has_any(RESERVED_RANGE_KEYWORDS))
-            && !has_any(QUANTITY_HEADING_WORDS)
-            && !matches!(guess_heading_meaning(&column.heading), Reference | Gateway)
-    };
-    match column.meaning {
-        Reserved | First | Last => true,
-        Address | Network | Other | Unknown => is_headed(),
-        // With `ignore`, or with `literal` on a column of text, the user has said that the addresses stay free.
-        Ignored | Name | Description | Label(_) => {
-            !column.is_literal && column.usage != Usage::Unchecked && is_headed()
-        }
-        _ => false,
-    }
 }
 
 impl RangeColumn {
@@ -179,7 +155,9 @@ impl RangeColumn {
                 let network = entry
                     .stated_subnet()
                     .or((entry.role == AddressRole::Network).then(|| entry.block()));
-                (entry.column as usize == self.index && span.without([entry.span]).is_empty())
+                let is_imported = entry.column as usize == self.index
+                    && entry.disposition != EntryDisposition::Outside;
+                (is_imported && span.without([entry.span]).is_empty())
                     || network.is_some_and(|it| {
                         !says_in_use && shows_only_bounds(cells, self.index, span, it)
                     })

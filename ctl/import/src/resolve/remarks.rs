@@ -1,22 +1,19 @@
 //! Reports the columns that were guessed, or are not imported, and the rows that may mean something else.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 use super::assignment::Assignment;
 use super::entries::{AddressEntry, Entries, EntryDisposition};
 use super::row_addresses::AddressRole;
 use super::table::ClassifiedTable;
 use super::tables::ImportTables;
+use super::warnings::layout_warnings;
 use crate::facts::findings::Findings;
 use crate::grid::TableSource;
-use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
+use crate::inventory::pools::ImportPoolIndex;
 use crate::mapping::InUse;
 use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::read::native_format;
-use crate::text::words::heading_has_any_word;
-
-/// Words in the heading of a column that may name a routing domain.
-const ROUTING_DOMAIN_WORDS: &str = "vpc vnet vcn vrf virtualnetwork";
 
 /// The note for a file of leases. The DHCP server goes on renewing the leases, so a claim that ended with its lease would free an
 /// address in use.
@@ -45,9 +42,7 @@ pub(crate) fn row_remarks(assignment: &Assignment, pools: &ImportPoolIndex) -> V
             );
         }
     }
-    let warnings = nested_domain_messages(entries)
-        .into_iter()
-        .map(|it| format!("warning: {it}"));
+    let warnings = layout_warnings(assignment, pools);
     warnings.chain(found.into_messages()).collect()
 }
 
@@ -114,43 +109,6 @@ fn host_remark(
     (row > 0).then(|| ("name", format!("has no name, so its claim is named after the address; if the row belongs to {device}, repeat that name")))
 }
 
-/// Warns of each network that would become a child of a network in another VPC or VRF, as a column of their rows shows.
-fn nested_domain_messages(entries: &Entries) -> Vec<String> {
-    let (mut networks, mut found) = (HashMap::new(), Findings::new());
-    let domains = entries
-        .all
-        .iter()
-        .filter(|it| it.role == AddressRole::Network)
-        .filter_map(|entry| {
-            let cells = entries.tables.cells_of(entry.row);
-            let (at, name) = cells.non_empty().find(|(at, cell)| {
-                let column = cells.column(*at);
-                let is_link = column.heading == "network" && cell.contains("/networks/");
-                column.meaning != ColumnMeaning::Space
-                    && column.content.addresses == 0
-                    && (is_link || heading_has_any_word(&column.heading, ROUTING_DOMAIN_WORDS))
-            })?;
-            Some((entry, at, (&cells.column(at).key, name)))
-        });
-    let domains: Vec<_> = domains.collect();
-    for (entry, _, domain) in &domains {
-        networks
-            .entry((entry.space, entry.block()))
-            .or_insert(*domain);
-    }
-    for (entry, at, (key, name)) in domains {
-        let mut parents = enclosing_blocks(entry.block()).skip(1);
-        let parent = parents.find_map(|it| Some((it, *networks.get(&(entry.space, it))?)));
-        if let Some((parent, (_, other))) = parent.filter(|(_, it)| it.0 == key && it.1 != name) {
-            found.add(entries.tables.table_index(entry.row), entries.tables.location(entry.row), || {
-                let setting = entries.tables.table_of(entry.row).column_setting(at, "space");
-                format!("{} of {name} becomes a child of {parent} of {other}; if these are separate routing domains, use {setting}", entry.span)
-            });
-        }
-    }
-    found.into_messages()
-}
-
 fn block_remark(
     entries: &Entries,
     entry: &AddressEntry,
@@ -178,7 +136,12 @@ fn block_remark(
         AddressRole::Native if !pools.has_forced_pool() && !table.grid.has_heading_with("pool") => {
             let remedy = table.mapping.place(0).map_or_else(
                 || format!("use {}", table.column_setting(column, "network")),
-                |at| format!("delete format below {at}"),
+                |_| {
+                    format!(
+                        "write a new mapping with --column '{}=network'",
+                        table.grid.flag_name(column)
+                    )
+                },
             );
             Some((
                 "format",
@@ -194,7 +157,18 @@ fn block_remark(
                 .non_empty()
                 .filter(|(at, _)| !entry.is_secondary || *at == column)
                 .map(|(_, it)| it);
-            own.chain([entries.column_of(entry).heading.as_str()]).any(|it| it.to_lowercase().contains("dhcp")).then(|| ("dhcp", "is claimed, and is no DHCP range of its pool; for that, map it as dhcp-range, or dhcp-first and dhcp-last".to_owned()))
+            let source = entries.column_of(entry);
+            // A field applies to a whole column, so it would turn the other rows' hosts into DHCP ranges too.
+            let remedy = if source.meaning == ColumnMeaning::Address {
+                "name its row \"DHCP range\""
+            } else {
+                "map it as dhcp-range, or dhcp-first and dhcp-last"
+            };
+            let mut texts = own.chain([source.heading.as_str()]);
+            let text = format!("is claimed, and is no DHCP range of its pool; for that, {remedy}");
+            texts
+                .any(|it| it.to_lowercase().contains("dhcp"))
+                .then_some(("dhcp", text))
         }
         _ => None,
     }

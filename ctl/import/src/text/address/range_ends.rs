@@ -88,7 +88,10 @@ pub(crate) fn possible_ranges(text: &str, near: Address, expects_range: bool) ->
             }
             _ => false,
         };
-        ranges.extend(span(at).filter(|_| may_link && are_ends));
+        // A number in a remark, as in `10.0.0.1 (router 2)`, ends no range.
+        let is_remark = ends[at + 1].form == Form::Number
+            && opens_remark(&text[ends[at].end..ends[at + 1].start]);
+        ranges.extend(span(at).filter(|_| may_link && are_ends && !is_remark));
     }
     ranges
 }
@@ -99,6 +102,15 @@ fn says_range(gap: &str) -> bool {
     let has_sign = gap.contains(|it| RANGE_SIGNS.contains(it)) || gap.contains("..");
     (has_sign && words(gap).next().is_none() && !gap.contains([',', ';']))
         || words(last_item).any(|it| word_list_contains(RANGE_WORDS, it))
+}
+
+/// Whether a text ends inside parentheses, after a word that does not suggest a range.
+fn opens_remark(gap: &str) -> bool {
+    gap.rsplit_once('(').is_some_and(|(_, inside)| {
+        !inside.contains(')')
+            && words(inside).next().is_some()
+            && !says_range(&inside.to_lowercase())
+    })
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {

@@ -55,7 +55,7 @@ impl ConfReader<'_> {
             let subject = if is_ignored || name.is_empty() {
                 "dhcp-host without an address"
             } else {
-                "dhcp-host without an address (if a hosts file has it, import that too)"
+                "dhcp-host without an address (if a hosts file has its name, import that file, and then set the MAC address with 'ipamctl claim edit --mac')"
             };
             self.omissions.add(at, subject);
             return Ok(());

@@ -1,0 +1,138 @@
+//! Warns of tables whose words suggest more than the import reads from them. These cases do not stop the import, because the
+//! same words also occur in tables that are read correctly.
+
+use std::collections::HashMap;
+
+use ipam_types::prefix::Address;
+
+use super::assignment::Assignment;
+use super::entries::Entries;
+use super::row_addresses::AddressRole;
+use crate::facts::findings::Findings;
+use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
+use crate::mapping::field::ColumnMeaning;
+use crate::mapping::network::TableNetwork;
+use crate::text::status_words::{is_yes, says_only_dynamic};
+use crate::text::words::heading_has_any_word;
+
+/// Words in the heading of a column that may name a routing domain.
+const ROUTING_DOMAIN_WORDS: &str = "vpc vnet vcn vrf virtualnetwork";
+
+pub(super) fn layout_warnings(
+    assignment: &Assignment,
+    pools: &ImportPoolIndex,
+) -> impl Iterator<Item = String> {
+    let messages = [
+        nested_domain_messages(&assignment.entries),
+        missing_dhcp_range_messages(&assignment.entries, pools),
+        network_heading_messages(assignment),
+    ];
+    messages
+        .into_iter()
+        .flatten()
+        .map(|it| format!("warning: {it}"))
+}
+
+/// Warns of each network that would become a child of a network in another VPC or VRF, as a column of their rows shows.
+fn nested_domain_messages(entries: &Entries) -> Vec<String> {
+    let (mut networks, mut found) = (HashMap::new(), Findings::new());
+    let domains = entries
+        .all
+        .iter()
+        .filter(|it| it.role == AddressRole::Network)
+        .filter_map(|entry| {
+            let cells = entries.tables.cells_of(entry.row);
+            let (at, name) = cells.non_empty().find(|(at, cell)| {
+                let column = cells.column(*at);
+                let is_link = column.heading == "network" && cell.contains("/networks/");
+                column.meaning != ColumnMeaning::Space
+                    && column.content.addresses == 0
+                    && (is_link || heading_has_any_word(&column.heading, ROUTING_DOMAIN_WORDS))
+            })?;
+            Some((entry, at, (&cells.column(at).key, name)))
+        });
+    let domains: Vec<_> = domains.collect();
+    for (entry, _, domain) in &domains {
+        networks
+            .entry((entry.space, entry.block()))
+            .or_insert(*domain);
+    }
+    for (entry, at, (key, name)) in domains {
+        let mut parents = enclosing_blocks(entry.block()).skip(1);
+        let parent = parents.find_map(|it| Some((it, *networks.get(&(entry.space, it))?)));
+        if let Some((parent, (_, other))) = parent.filter(|(_, it)| it.0 == key && it.1 != name) {
+            found.add(entries.tables.table_index(entry.row), entries.tables.location(entry.row), || {
+                let setting = entries.tables.table_of(entry.row).column_setting(at, "space");
+                format!("{} of {name} becomes a child of {parent} of {other}; if these are separate routing domains, use {setting}", entry.span)
+            });
+        }
+    }
+    found.into_messages()
+}
+
+/// Warns of each network whose row says that it uses DHCP, and gives no range.
+fn missing_dhcp_range_messages(entries: &Entries, pools: &ImportPoolIndex) -> Vec<String> {
+    let mut found = Findings::new();
+    for entry in entries
+        .all
+        .iter()
+        .filter(|it| it.role == AddressRole::Network)
+    {
+        let cells = entries.tables.cells_of(entry.row);
+        let says_dhcp = |(at, cell): (usize, &str)| {
+            let is_on = is_yes(cell) || heading_has_any_word(cell, "all enabled");
+            says_only_dynamic(cell) || (is_on && says_only_dynamic(&cells.column(at).heading))
+        };
+        let has_range = entries
+            .of_row(entry.row)
+            .iter()
+            .any(|it| matches!(it.role, AddressRole::Range | AddressRole::Reserved));
+        if cells.table.is_hand_written()
+            && entry.span.first.is_ipv4()
+            && !has_range
+            && cells.non_empty().any(says_dhcp)
+            && !pools.overlaps_dhcp_range(entries.space_of(entry), entry.span)
+        {
+            found.add(entries.tables.table_index(entry.row), entries.tables.location(entry.row), || {
+                format!("{} uses DHCP, but its row has no range, so ipamd may allocate leased addresses; set the range with 'ipamctl pool edit --dhcp-range'", entry.span)
+            });
+        }
+    }
+    found.into_messages()
+}
+
+/// Warns of a table that has a column for each of several networks, and gives each row one last octet for all of them.
+fn network_heading_messages(assignment: &Assignment) -> Vec<String> {
+    let (entries, mut found) = (&assignment.entries, Findings::new());
+    for (number, table) in entries.tables.all.iter().enumerate() {
+        let columns = table.columns.columns.iter().enumerate();
+        let networks: Vec<_> = columns
+            .filter(|(_, it)| it.content.addresses == 0)
+            .filter_map(|(at, it)| Some((at, TableNetwork::in_text(&it.heading)?)))
+            .collect();
+        for row in (0..table.grid.len()).filter(|_| networks.len() > 1) {
+            let (cells, own) = (
+                table.cells(row),
+                entries.of_row(table.row_number(row)).first(),
+            );
+            let Some((space, Address::V4(host))) = own.map(|it| (it.space, it.span.first)) else {
+                continue;
+            };
+            for &(at, network) in &networks {
+                let is_open = !cells.at(at).is_empty() && !cells.column(at).is_literal;
+                let twin = network
+                    .complete(&host.octets()[3].to_string())
+                    .and_then(|it| it.parse().ok());
+                if let Some(twin) =
+                    twin.filter(|it| is_open && assignment.holders.holder(space, *it).is_none())
+                {
+                    found.add((number, at), table.grid.location(row), || {
+                        let heading = &cells.column(at).heading;
+                        format!("{twin} stays free; if column {heading:?} lists hosts, copy the [[table]] in a mapping, and give the copy network = \"{network}\" and that column the field name")
+                    });
+                }
+            }
+        }
+    }
+    found.into_messages()
+}

@@ -2,8 +2,12 @@
 
 /** @import {Labels} from "../types.js" */
 
-/** `key=value` as a whole word. Either side may be quoted, with a quote inside it doubled. */
-const TERM = /(?<!\S)("(?:[^"]|"")*"|[^\s="]+)=("(?:[^"]|"")*"|\S*)(?!\S)/g;
+import { fold, spellings } from "./match.js";
+
+/** A quoted text, with a quote inside it doubled. Phones and word processors write typographic quotes. */
+const QUOTED = `"(?:[^"]|"")*"|[„“][^“”]*[“”]`;
+/** The filter of a table reads `vlan=` and `mac=` by rules of their own. */
+const OTHER_TERMS = ["vlan", "mac"];
 
 /**
  * @param {Labels | undefined} labels
@@ -37,26 +41,58 @@ export function labelTerm(key, value) {
 
 /**
  * Takes the terms about labels out of a filter's text. `rack=r1` needs the whole value, in any case, so it does not
- * match `r10`. `rack=` matches any value.
+ * match `r10`. `rack=` matches any value. A value with spaces needs no quotes: it has as many of the following words as make
+ * up a value of one of the rows.
  * @param {string} query
- * @param {string[]} keys A term with another key stays in the text.
+ * @param {{labels?: Labels}[]} rows A term with a key that no row has stays in the text.
  * @returns {{rest: string, hasLabels: (labels?: Labels) => boolean}}
  */
-export function labelFilter(query, keys) {
+export function labelFilter(query, rows) {
+  const keys = query.includes("=") ? labelKeys(rows, OTHER_TERMS) : [];
+  const spaced = keys.filter((key) => /\s/.test(key)).map((key) => `${key.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}|`);
+  const start = new RegExp(`(?<!\\S)(${spaced.join("")}${QUOTED}|[^\\s="]+)\\s*=`, "gi");
   /** @type {((labels?: Labels) => boolean)[]} */
   const tests = [];
-  const rest = query.replace(TERM, (term, key, value) => {
-    const named = keys.filter((known) => known.toLowerCase() === unquoted(key));
-    if (named.length === 0) return term;
-    const wanted = unquoted(value);
-    const matches = (/** @type {string | undefined} */ own) => own !== undefined && (!value || own.toLowerCase() === wanted);
-    tests.push((labels) => named.some((known) => matches(labelOf(labels, known))));
-    return "";
-  });
-  return { rest: rest.trim(), hasLabels: (labels) => tests.every((test) => test(labels)) };
+  let [rest, position] = ["", 0];
+  for (const { 0: head, 1: key = "", index } of query.matchAll(start)) {
+    const named = keys.filter((known) => fold(known) === fold(unquoted(key)));
+    if (index < position || named.length === 0) continue;
+    /** @param {Labels} [labels] */
+    const valuesOf = (labels) => named.flatMap((known) => labelOf(labels, known) ?? []);
+    const { length, wanted } = readValue(query.slice(index + head.length), [
+      ...new Set(rows.flatMap((row) => valuesOf(row.labels))),
+    ]);
+    tests.push((labels) => valuesOf(labels).some((own) => wanted.has(own)));
+    rest += query.slice(position, index);
+    position = index + head.length + length;
+  }
+  return { rest: (rest + query.slice(position)).trim(), hasLabels: (labels) => tests.every((test) => test(labels)) };
+}
+
+/**
+ * Reads the value at the start of a text. Accents count only if a label has the value exactly as it is typed.
+ * @param {string} text The text after the equals sign.
+ * @param {string[]} values The values that the label has in the rows.
+ * @returns {{length: number, wanted: Set<string>}} The number of characters read, and the values that they stand for.
+ */
+function readValue(text, values) {
+  const quoted = new RegExp(`^\\s*(?:${QUOTED}|'[^']*')(?!\\S)`).exec(text)?.[0];
+  const runs = [...text.matchAll(/\S+/g)].map((word) => text.slice(0, word.index + word[0].length)).reverse();
+  /** @param {string} value */
+  const tidy = (value) => value.trim().replace(/\s+/g, " ");
+  for (const run of quoted ? [quoted] : runs) {
+    const typed = [run.trim(), unquoted(run.trim())].slice(run.trim().startsWith('"') ? 1 : 0);
+    const exact = values.filter((own) => typed.some((it) => it.toLowerCase() === own.toLowerCase()));
+    const folded = typed.map((it) => fold(tidy(it)));
+    const found = exact.length > 0 ? exact : values.filter((own) => spellings(tidy(own)).some((it) => folded.includes(it)));
+    if (found.length > 0 || quoted) return { length: run.length, wanted: new Set(found) };
+  }
+  const length = text.search(/\s|$/);
+  return { length, wanted: new Set(length === 0 ? values : []) };
 }
 
 /** @param {string} text */
 function unquoted(text) {
-  return (/^".*"$/s.test(text) ? text.slice(1, -1).replaceAll('""', '"') : text).toLowerCase();
+  if (/^".*"$/s.test(text)) return text.slice(1, -1).replaceAll('""', '"');
+  return /^('.*'|[„“].*[“”])$/s.test(text) ? text.slice(1, -1) : text;
 }

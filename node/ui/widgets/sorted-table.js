@@ -65,7 +65,7 @@ export function sortedTable({ label, order, ...spec }) {
     const column = chosen.find(sort.replace(/^-/, ""));
     if (!column) throw refusal(`This table has no column ${sort}.`);
     const sign = sort === column.id ? 1 : -1;
-    const { rest, hasLabels } = labelFilter(params.text ?? "", scope.keys);
+    const { rest, hasLabels } = labelFilter(params.text ?? "", rows);
     const matches = matcher(rest);
     const found = rows.filter((row) => hasLabels(row.labels) && (!rest || matches(spec.searchable(row))));
     const keyed = found.map((row) => ({ row, key: column.key(row) }));

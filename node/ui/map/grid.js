@@ -194,7 +194,7 @@ function drawClaims(grid, view) {
     return h(
       "span",
       { class: `shape ${lookOf(cell)} ${isLow ? "low" : ""}`, style: area(shape) },
-      h("span", {}, name, " ", size),
+      h("span", labelAttributes(name, ip.prefix(block)), name, " ", size),
     );
   });
 }
@@ -212,7 +212,7 @@ function drawPools(grid, view) {
     const detail = shape.columns >= 8 ? cidr : shape.columns >= 4 && `/${block.length}`;
     const link = h(
       "a",
-      { href: poolHref(name), title: `Open pool ${name}, ${cidr}` },
+      { href: poolHref(name), title: `Open ${name}, ${cidr}`, "aria-label": name, ...labelAttributes(name, block) },
       name,
       detail && h("small", {}, ` ${detail}`),
     );
@@ -222,6 +222,16 @@ function drawPools(grid, view) {
       depth < 2 && link,
     );
   });
+}
+
+/**
+ * The attributes from which `shortenLabels` makes a label's text.
+ * @param {string} name
+ * @param {ip.Prefix} block
+ */
+function labelAttributes(name, block) {
+  const group = ip.groups(block)[Math.max(0, Math.ceil(block.length / 16) - 1)];
+  return { "data-name": name, "data-place": block.bits === 32 ? `.${lastOctet(block)}` : `:${group}` };
 }
 
 /**

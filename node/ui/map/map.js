@@ -16,7 +16,7 @@ import { toast } from "../widgets/parts.js";
 import { addButtons } from "../widgets/reserved.js";
 import { COLUMNS, cellLength, viewOf, zoomLength, zoomPath } from "./geometry.js";
 import { describeCell, drawGrid } from "./grid.js";
-import { separateLabels } from "./labels.js";
+import { separateLabels, shortenLabels } from "./labels.js";
 
 /** A pool with more CIDRs than this shows the others as links. */
 const GRIDS_MAX = 4;
@@ -81,7 +81,13 @@ export function createMap(tenant) {
   let origin;
   /** @type {{from: ip.Prefix, grid: Grid, range?: Range} | undefined} A drag of the mouse, with what it covers so far. */
   let drag;
-  const layOut = () => canvas.querySelectorAll(".grid").forEach(separateLabels);
+
+  function layOut() {
+    for (const grid of canvas.querySelectorAll(".grid")) {
+      shortenLabels(grid);
+      separateLabels(grid);
+    }
+  }
 
   /**
    * @param {Params} params

@@ -20,8 +20,7 @@ def screenshot(url: str) -> bytes:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
         page = browser.new_page(viewport={"width": 1440, "height": 900})
         page.goto(url + ROUTE)
-        page.get_by_label("Name", exact=True).fill("staging")
-        for text in ["claim create staging", "You will get", "allocated to printer-2f", "3 of 3 nodes"]:
+        for text in ["Add a subnet here", "assigned to printer-2f", "3 of 3 nodes"]:
             expect(page.get_by_text(text)).to_be_visible(timeout=20_000)
         image: bytes = page.screenshot()
         return image

@@ -3,6 +3,7 @@
 /** @import {Route} from "./state/route.js" */
 
 import { byId, h, patch } from "./lib/dom.js";
+import { inConsoleWords } from "./lib/refusals.js";
 import { sequence, sleep, throttle } from "./lib/tasks.js";
 import { accessPage } from "./pages/access.js";
 import { activityPage } from "./pages/activity.js";
@@ -13,7 +14,7 @@ import { poolPage } from "./pages/pool.js";
 import { searchPage } from "./pages/search.js";
 import { signIn, signInAgain } from "./pages/sign-in.js";
 import { hostsPage, subnetsPage } from "./pages/subnets.js";
-import { isTemporary, onSignedOut, problemOf, token } from "./state/api.js";
+import { isTemporary, onRefusal, onSignedOut, problemOf, token } from "./state/api.js";
 import { health, monitorHealth } from "./state/health.js";
 import { follow, onChange } from "./state/live.js";
 import { takeResponse } from "./state/oidc.js";
@@ -24,7 +25,8 @@ import { renderFeed } from "./widgets/feed.js";
 import { mountHeader, renderHeader, showQuery } from "./widgets/header.js";
 import { clearInspector, mountInspector } from "./widgets/inspector.js";
 import { notice, toast } from "./widgets/parts.js";
-import { renderTree, reveal } from "./widgets/tree.js";
+import { progress } from "./widgets/progress.js";
+import { renderTree } from "./widgets/tree.js";
 
 /**
  * @typedef {object} Page It lives while the URL's path stays the same.
@@ -53,6 +55,7 @@ const CLUSTER_PAGES = ["cluster", "access"];
 const REFRESH_PAUSE_MS = 400;
 
 const failure = h("div", { role: "alert" });
+const loading = h("div");
 const begin = sequence();
 /** @type {{key: string, tenant: string, page: Page, left: AbortController} | undefined} */
 let current;
@@ -109,7 +112,8 @@ async function navigate() {
     document.body.dataset.layout = route.page === "pools" && !route.params.tab ? "map" : "tree";
     clearInspector();
     patch(failure);
-    byId("main").replaceChildren(failure, current.page.element);
+    patch(loading);
+    byId("main").replaceChildren(failure, loading, current.page.element);
     byId("main").scrollTo(0, 0);
     scrollTo(0, 0);
     if (hadFocus) byId("main").focus({ preventScroll: true });
@@ -118,8 +122,14 @@ async function navigate() {
   showQuery(route);
   renderHeader(route);
   await update(pools.tenant !== route.tenant || (route.name !== "" && !pools.byName.has(route.name)));
-  reveal(currentRoute());
-  renderTree();
+}
+
+/**
+ * Shows how many pools have been read, unless the page already shows the result of an earlier read.
+ * @param {number} count
+ */
+function showProgress(count) {
+  if (!pools.tenant) patch(loading, progress("sites and subnets", count));
 }
 
 /** @param {boolean} reloadPools */
@@ -130,8 +140,9 @@ async function update(reloadPools) {
   // After the URL has changed, `navigate` is about to run.
   if (!page || current?.key !== href({ ...route, params: {} })) return;
   try {
-    if (reloadPools && route.tenant && !CLUSTER_PAGES.includes(route.page)) await loadPools(route.tenant);
+    if (reloadPools && route.tenant && !CLUSTER_PAGES.includes(route.page)) await loadPools(route.tenant, showProgress);
     if (page !== current.page) return;
+    if (pools.tenant === route.tenant) patch(loading);
     renderTree();
     renderFeed();
     await page.update(currentRoute());
@@ -142,6 +153,7 @@ async function update(reloadPools) {
   } catch (error) {
     const problem = problemOf(error);
     if (!isLatest()) return;
+    patch(loading);
     needsRetry = isTemporary(problem);
     // After a temporary failure the old data stays, and the banner says that it may be stale.
     page.element.hidden = !needsRetry;
@@ -160,6 +172,7 @@ async function update(reloadPools) {
   }
 }
 
+onRefusal((problem) => inConsoleWords(problem, (name) => pools.byName.get(name)));
 await authenticate();
 const refresh = throttle(() => update(true), REFRESH_PAUSE_MS);
 const refreshSession = throttle(() => loadSession().then((isChanged) => (isChanged ? refresh() : undefined), problemOf), 10_000);

@@ -30,6 +30,7 @@
  * @property {number} [maxTtlSeconds]
  * @property {boolean} [drain]
  * @property {boolean} [usableOnly]
+ * @property {{leading?: number, trailing?: number, unitPrefixLength?: number}} [reservations]
  * @property {string[]} [dhcpRanges]
  * @property {boolean} [returnByName]
  * @property {string[]} [controllers]
@@ -106,6 +107,7 @@
  * @property {string} [manager]
  * @property {number} [vlan]
  * @property {string} firstAllocatedAt
+ * @property {string} [expiresAt]
  * @property {number} generation
  * @property {number} revision
  */
@@ -257,6 +259,7 @@
  * @property {string} [field]
  * @property {string} [parameter]
  * @property {{field: string, problem: string, allowed: string}[]} [fields]
+ * @property {string} [cidr]
  * @property {Allocation} [held]
  * @property {PoolRef} [pool]
  * @property {number} [oldestRevision]

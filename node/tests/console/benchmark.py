@@ -57,7 +57,7 @@ def test_a_million_claims_and_a_thousand_more_each_second(cluster, context, visi
         page.wait_for_function("() => document.querySelector('[data-cidr]')")
     zoom(page, "10.15.0.0/16", "10.15.66.0/24")
     zoom(page, "10.15.66.0/24", "10.15.66.1/32")
-    expect_cell(page, "10.15.66.1/32", "allocated to host-999937")
+    expect_cell(page, "10.15.66.1/32", "assigned to host-999937")
     page.go_back()
 
     stop = threading.Event()

@@ -18,13 +18,13 @@ def tour(page, tenant, block):
         "/subnets": "Sites and subnets",
         "/hosts": "10.0.0.0/24",
         f"/pools/lan?select={block}": "Since",
-        "/pools/lan?tab=claims": "Allocated",
+        "/pools/lan?tab=claims": "Assigned",
         "/pools/lan?tab=free": "Last address",
         "/pools/lan?tab=history": "Current",
         "/pools/lan?tab=changes": "Created",
         "/pools/lan?tab=settings": "Claim sizes",
-        f"/search?q={block}": "Matching pools",
-        "/activity": "Pool lan created",
+        f"/search?q={block}": "Matching sites",
+        "/activity": "Site lan created",
         "/cluster": "in sync",
     }
     for route, text in views.items():
@@ -114,9 +114,9 @@ def test_a_viewer_sees_no_action_and_no_name_of_another_tenant(visit, cluster, t
             buttons = page.locator("#main button:visible, #side button").all_text_contents()
             assert set(buttons) <= {"Export", "Look up", "×"}, route
     page.evaluate("(hash) => location.assign(hash)", f"#/{tenant}/pools/lan")
-    expect_cell(page, "10.0.1.0/24", "allocated to another tenant")
+    expect_cell(page, "10.0.1.0/24", "assigned to another tenant")
     cluster.request("POST", "tenants/secret-tenant/claims", {"name": "secret-later", "pool": shared})
-    expect_cell(page, "10.0.3.0/24", "allocated to another tenant")
+    expect_cell(page, "10.0.3.0/24", "assigned to another tenant")
     cell(page, "10.0.9.0/24").click()
     expect(selection(page)).to_contain_text("Free")
     expect(selection(page).locator("form")).to_have_count(0)
@@ -124,7 +124,7 @@ def test_a_viewer_sees_no_action_and_no_name_of_another_tenant(visit, cluster, t
     expect(page.get_by_role("alert")).to_contain_text("Not found")
     for log in "claim-log/secret-claim", "pool-log/secret-pool":
         table = visit(f"secret-tenant/{log}", "viewer").get_by_role("table")
-        expect(table).to_contain_text("a pool shared by another tenant")
+        expect(table).to_contain_text("a subnet shared by another tenant")
         expect(table).not_to_contain_text(tenant)
 
 
@@ -143,7 +143,7 @@ def test_markup_stays_text_in_every_view_and_formulas_stay_text_in_csv(visit, cl
     expect(page.get_by_role("heading", level=1)).to_contain_text(MARKUP)
     follow(page, "javascript:x")
     expect(selection(page)).to_contain_text(f"{OWNER}Note{MARKUP}Labels<i>={MARKUP}")
-    follow(page, "Claims")
+    follow(page, "Addresses")
     with page.expect_download() as download:
         press(page, "Export")
     with open(download.value.path(), encoding="utf-8-sig", newline="") as file:

@@ -40,7 +40,7 @@ def test_an_edit_sets_clears_and_keeps_fields_and_its_commands_do_the_same(visit
     box(page, "c").click(modifiers=["Shift"])
     press(page, "Edit…")
     dialog = page.get_by_role("dialog")
-    expect(dialog.get_by_role("button", name="Save 3 claims")).to_be_disabled()
+    expect(dialog.get_by_role("button", name="Save 3 hosts")).to_be_disabled()
     for labels, problem in [("env", "key=value"), ("mac=02:00:5e:10:00:01", "own mac"), ("k=" + "v" * 256, "3 refused")]:
         fill(dialog, Set_labels=labels)
         expect_status(page, problem)
@@ -92,9 +92,9 @@ def test_only_claims_that_are_still_as_they_were_selected_are_written(visit, clu
     expect_status(page, "Preview: 3 refused, 5 ready.")
     interfere("d", "e", "f")
     before = claims()
-    page.get_by_role("button", name=re.compile("5 claims")).click()
+    page.get_by_role("button", name=re.compile("5 hosts")).click()
     expect_status(page, "Result: 6 refused, 2 ")
-    for names, reason in [("ad", "was changed"), ("be", "claimed again"), ("cf", "released or renamed")]:
+    for names, reason in [("ad", "was changed"), ("be", "added again"), ("cf", "released or renamed")]:
         for name in names:
             expect(result(page, name)).to_contain_text(reason)
     after = claims()
@@ -117,7 +117,7 @@ def test_a_lost_response_is_reported_as_unknown_and_is_safe_to_retry(visit, tena
     if method != "DELETE":
         fill(page.get_by_role("dialog"), Note="mine", Owner="me")
     page.route("**/claims/**", lose_response)
-    page.get_by_role("button", name=re.compile("5 claims")).click()
+    page.get_by_role("button", name=re.compile("5 hosts")).click()
     expect_status(page, "Result: 3 outcome unknown, 2 not sent. It is safe to try again.")
     page.unroute("**/claims/**")
     press(page, "Try again")
@@ -143,12 +143,12 @@ def test_all_that_match_spans_pages_skips_other_rows_and_has_a_limit(visit, clus
     expect(rows).to_have_count(50)
     expect(page.get_by_text("1 selected")).to_have_count(0)
     press(page, "Select all that match")
-    expect(page.get_by_role("group", name="Selected claims")).to_contain_text(re.compile("60 selected.*Skipped 2 rows"))
+    expect(page.get_by_role("group", name="Selected rows")).to_contain_text(re.compile("60 selected.*Skipped 2 rows"))
     follow(page, "Next")
     expect(rows).to_have_count(12)
     box(page, "web-60").uncheck()
     press(page, "Release…")
-    press(page, "Release 59 claims")
+    press(page, "Release 59 hosts")
     expect_status(page, "Result: 59 released.")
     assert [name for name in claims() if "web" in name] == ["web-60"]
 
@@ -167,14 +167,14 @@ def test_of_500_hosts_30_are_edited_and_10_released_while_a_second_window_change
     press(other, "Save")
     expect(other.get_by_text("Saved host-007.")).to_be_visible()
     other.close()
-    press(page, "Save 30 claims")
+    press(page, "Save 30 hosts")
     expect_status(page, "Result: 1 refused, 29 saved.")
     expect(result(page, "host-007")).to_contain_text("It was changed after you selected it.")
     press(page, "Close")
     box(page, "host-040").click()
     box(page, "host-049").click(modifiers=["Shift"])
     press(page, "Release…")
-    press(page, "Release 10 claims")
+    press(page, "Release 10 hosts")
     expect_status(page, "Result: 10 released.")
     notes = {f"host-{n:03}": "mine" if n < 30 else None for n in range(500) if not 40 <= n < 50} | {"host-007": "theirs"}
     assert {name: claim.get("description") for name, claim in claims().items()} == notes

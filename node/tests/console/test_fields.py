@@ -1,6 +1,7 @@
 """The forms have every field that the API can change."""
 
 import json
+import re
 from collections.abc import Callable
 from pathlib import Path
 
@@ -115,7 +116,7 @@ def test_the_edit_forms_have_the_editable_fields_of_the_api(visit: Visit, cluste
     press(page, "Edit")
     assert set(controls.evaluate_all(names)) == editable("ClaimPatch") | {"dns-name", "mac", "owner"}
     page.keyboard.press("Escape")
-    choose(page, "Edit pool")
+    choose(page, re.compile("^Edit (site|subnet)$"))
     assert set(controls.evaluate_all(names)) == editable("PoolPatch")
 
 
@@ -143,11 +144,11 @@ def test_fields_are_saved_and_reset(visit: Visit, cluster: Cluster, tenant: str,
     press(page, "Edit")
     claim = save({name: text for name, (text, _) in CLAIM.items()}, "claims/web")
     assert stored(claim, CLAIM) == {name: value for name, (_, value) in CLAIM.items()}
-    choose(page, "Edit pool")
+    choose(page, re.compile("^Edit (site|subnet)$"))
     typed, wanted = ({name: pair[index] for name, pair in POOL.items()} for index in (0, 1))
     assert stored(save(typed, "pools/old"), POOL) == wanted
 
-    choose(page, "Edit pool")
+    choose(page, re.compile("^Edit (site|subnet)$"))
     # No flags reset these.
     kept = (
         {"reclaimPolicy", "allowRetain", *(name for name in POOL if name.startswith("reservations"))}
@@ -184,7 +185,7 @@ def test_a_vlan_replaces_a_label_or_parameter_and_inherited_values_stay(visit: V
     ]:
         navigate(page, f"{tenant}/pools/{name}")
         expect(page.get_by_role("heading", level=1)).to_contain_text(name)
-        choose(page, "Edit pool")
+        choose(page, re.compile("^Edit (site|subnet)$"))
         expect(dialog.get_by_label("VLAN", exact=True)).to_have_value("" if name == "heir" else "5")
         enter(dialog, {"vlan": vlan, "dns.domain": "example.org"})
         press(dialog, "Save")

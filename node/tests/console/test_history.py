@@ -70,7 +70,7 @@ def test_every_view_shows_an_edit_a_rename_and_a_move_with_the_values_of_that_ti
     expect_rows(
         "Change log",
         "^Edited.*Note: <b>new</b> → lastbootstrap",
-        "^Moved.*Block: 10.0.0.5/32 → 10.0.0.6/32",
+        "^Moved.*Address: 10.0.0.5/32 → 10.0.0.6/32",
         "^Renamed.*Name: web → www",
         f"^Editedweb.*{edit}",
         f"^Createdweb.*none → {old}",
@@ -135,4 +135,4 @@ def test_a_batch_that_replaces_a_claim_is_not_shown_as_a_rename(visit, cluster, 
     operations = [{"releaseClaim": {"name": "old"}}, {"createClaim": {"name": "new", "pool": "lan", "cidr": "10.0.0.0/24"}}]
     cluster.request("POST", f"tenants/{tenant}/batch", {"atomic": True, "operations": operations})
     page = visit(f"{tenant}/activity")
-    expect(page.get_by_role("table")).to_contain_text(re.compile("allocated to new.*released from old"))
+    expect(page.get_by_role("table")).to_contain_text(re.compile("assigned to new.*released from old"))

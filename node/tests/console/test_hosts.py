@@ -35,7 +35,7 @@ def test_a_host_is_checked_stored_shown_and_found(visit: Visit, cluster: Cluster
     for name, pool in ("far", "lan"), ("other-family", "six"):
         cluster.request("POST", f"tenants/{tenant}/claims", {"name": name, "pool": pool, "labels": labels})
     page = visit(f"{tenant}/pools/hosts", "user")
-    press(page, "Claim")
+    press(page, "Assign a block")
     dialog = page.get_by_role("dialog")
     fill(dialog, Name="web", DNS_name="web")
     expect(dialog.get_by_label("DNS name")).to_have_accessible_description(re.compile("add the domain"))
@@ -45,14 +45,14 @@ def test_a_host_is_checked_stored_shown_and_found(visit: Visit, cluster: Cluster
     warning = f"The DNS name web.example.org is already used by far. The MAC address {MAC} is already used in 10.1.0.0/24 by old."
     expect(dialog).to_contain_text(warning)
     expect(dialog.locator(".command code")).to_contain_text(f"--dns-name web.example.org --mac {MAC}")
-    press(dialog, "Claim")
+    press(dialog, "Assign")
     expect(page.locator("#toast")).to_contain_text(warning)
     expect(selection(page)).to_contain_text(f"DNS nameweb.example.orgMAC address{MAC}")
     assert cluster.request("GET", f"tenants/{tenant}/claims/web")["labels"] == {"dns-name": "web.example.org", "mac": MAC}
     search(page, "02-00-5E-AA-00-01")
     expect(page.get_by_role("table")).to_contain_text(re.compile("old.*far.*web"))
     search(page, "VLAN 77")
-    expect(page.get_by_role("table")).to_contain_text("hostsPool")
+    expect(page.get_by_role("table")).to_contain_text("hostsSubnet")
 
 
 def test_an_edit_changes_only_the_edited_labels(visit: Visit, cluster: Cluster, tenant: str) -> None:
@@ -77,7 +77,7 @@ def test_a_server_is_recorded_from_a_pool_of_subnets_and_from_a_search(visit: Vi
     cluster.request("POST", f"tenants/{tenant}/pools", {"name": "rack", "parent": "lan", "cidr": "10.0.7.0/24"})
     page = visit(f"{tenant}/pools/lan", "user")
     dialog = page.get_by_role("dialog")
-    press(page, "Claim")
+    press(page, "Assign a block")
     fill(dialog, DNS_name="db.example.org")
     expect(dialog).to_contain_text("This is a whole /24")
     press(dialog, "Cancel")
@@ -91,7 +91,7 @@ def test_a_server_is_recorded_from_a_pool_of_subnets_and_from_a_search(visit: Vi
     press(page, "Add a host here…")
     fill(dialog, Name="db2")
     press(dialog, "Add host")
-    expect_cell(page, "10.0.7.10/32", "allocated to db2")
+    expect_cell(page, "10.0.7.10/32", "assigned to db2")
 
 
 def test_a_host_is_renamed_and_moved_and_activity_says_so(visit: Visit, cluster: Cluster, tenant: str) -> None:
@@ -104,7 +104,7 @@ def test_a_host_is_renamed_and_moved_and_activity_says_so(visit: Visit, cluster:
     dialog = page.get_by_role("dialog")
     press(page, "Rename…")
     fill(dialog, New_name="taken")
-    expect(dialog).to_contain_text("Another claim has the name taken")
+    expect(dialog).to_contain_text("Another host has the name taken")
     fill(dialog, New_name="copier")
     expect(dialog).to_contain_text("scanner becomes copier")
     command = dialog.locator(".command code").text_content()
@@ -118,16 +118,16 @@ def test_a_host_is_renamed_and_moved_and_activity_says_so(visit: Visit, cluster:
         fill(dialog, New_address=address)
         expect(dialog.get_by_label("New address")).to_have_accessible_description(re.compile(words))
     fill(dialog, New_address="10.1.0.20")
-    expect(dialog).to_contain_text("copier gets 10.1.0.20 in pool rack")
+    expect(dialog).to_contain_text("copier gets 10.1.0.20 in rack")
     command = dialog.locator(".command code").text_content()
     press(dialog, "Move")
-    expect_cell(page, "10.1.0.20/32", "allocated to copier")
+    expect_cell(page, "10.1.0.20/32", "assigned to copier")
     cluster.shell(command)
     assert cluster.request("GET", f"tenants/{tenant}/lookup/10.0.0.5")["allocation"]["phase"] == "Released"
 
     press(page, "Move…")
     dialog.get_by_label("New subnet").select_option("lan")
-    expect(dialog).to_contain_text(re.compile("in pool lan.*grace period of 1 hour"))
+    expect(dialog).to_contain_text(re.compile("in lan.*grace period of 1 hour"))
     cluster.request("DELETE", f"{claims}/copier")
     newer = cluster.request("POST", claims, {"name": "copier", "pool": "rack", "cidr": "10.1.0.30"})
     press(dialog, "Move")

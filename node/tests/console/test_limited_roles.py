@@ -36,9 +36,9 @@ def test_a_colleague_gets_one_subnet(visit, cluster, context, site):
     press(page, "More")
     page.get_by_role("menuitem", name="Give access").click()
     dialog = page.get_by_role("dialog")
-    fill(dialog, Name=f"dana-{site}", Only_in_pools="lba")
-    expect(dialog.get_by_label("Only in pools")).to_have_attribute("aria-invalid", "true")
-    fill(dialog, Only_in_pools="lab")
+    fill(dialog, Name=f"dana-{site}", Only_in="lba")
+    expect(dialog.get_by_label("Only in", exact=True)).to_have_attribute("aria-invalid", "true")
+    fill(dialog, Only_in="lab")
     expect(dialog).to_contain_text(f"--role user@{site} --pool lab")
     press(dialog, "Create token")
     secret = page.locator(".secret").text_content()
@@ -53,7 +53,7 @@ def test_a_colleague_gets_one_subnet(visit, cluster, context, site):
     expect(dana.get_by_label("New subnet").locator("option")).to_contain_text(["Choose", "lab", "rack"])
     expect(dana.get_by_label("New subnet").locator("option")).to_have_count(3)
     assert "Import a sheet" in offered(dana, f"{site}/pools/rack", "rack")
-    assert not {"Claim", "Import a sheet", "Edit pool"} & offered(dana, f"{site}/pools/web?select=10.0.2.9/32", "web")
+    assert not {"Assign a block", "Import a sheet", "Edit subnet"} & offered(dana, f"{site}/pools/web?select=10.0.2.9/32", "web")
     expect(selection(dana)).to_contain_text("web-host")
     expect(selection(dana).get_by_role("button", name="Release")).to_have_count(0)
 
@@ -65,6 +65,6 @@ def test_a_limited_operator_reshapes_only_the_pools_below_its_own(cluster, conte
     expect(page.get_by_text("You are operator in")).to_be_visible()
     expect(page.get_by_role("button", name="Add a site")).to_have_count(0)
     own = offered(page, f"{site}/pools/lab", "lab")
-    assert {"Edit pool", "Add a subnet"} <= own and not {"Resize", "Split", "Give access"} & own
+    assert {"Edit site", "Rename", "Add a subnet"} <= own and not {"Resize", "Split", "Give access"} & own
     assert {"Resize", "Split"} <= offered(page, f"{site}/pools/rack", "rack")
-    assert "Edit pool" not in offered(page, f"{site}/pools/web", "web")
+    assert "Edit subnet" not in offered(page, f"{site}/pools/web", "web")

@@ -14,11 +14,12 @@ def test_ten_tabs_stay_live_on_an_open_cluster_over_http_1(context):
         for tab in tabs:
             tab.goto(f"{dev.urls[1]}/ui/#/acme-corp/pools/dmz?select=10.20.43.0/28")
             expect_cell(tab, "10.20.43.0/28", "free")
+        press(tabs[-1], "Assign or reserve…")
         fill(selection(tabs[-1]), Name="tenth")
-        press(tabs[-1], "Claim this block")
+        press(tabs[-1], "Assign this block")
         for tab in tabs:
-            expect_cell(tab, "10.20.43.0/28", "allocated to tenth")
-            expect(tab.get_by_role("region", name="Recent changes")).to_contain_text("allocated to tenth")
+            expect_cell(tab, "10.20.43.0/28", "assigned to tenth")
+            expect(tab.get_by_role("region", name="Recent changes")).to_contain_text("assigned to tenth")
 
 
 @pytest.mark.smoke
@@ -33,10 +34,11 @@ def test_the_console_goes_on_after_the_leader_is_killed(visit, cluster, tenant):
     expect(orphan.locator("#banner")).to_contain_text(re.compile(f"not responding.*node {follower}"))
     expect(survivor.get_by_text("2 of 3 nodes")).to_be_visible()
     cell(survivor, "10.0.5.0/24").click()
+    press(survivor, "Assign or reserve…")
     fill(selection(survivor), Name="after")
     expect(selection(survivor)).to_contain_text("You will get")
-    press(survivor, "Claim this block")
-    expect_cell(survivor, "10.0.5.0/24", "allocated to after")
+    press(survivor, "Assign this block")
+    expect_cell(survivor, "10.0.5.0/24", "assigned to after")
     follow(survivor, "Cluster")
     expect(survivor.get_by_role("main")).to_contain_text(f"Node {leader} is unreachable")
 
@@ -48,5 +50,5 @@ def test_the_console_goes_on_after_the_leader_is_killed(visit, cluster, tenant):
     cluster.restart(third)
     cluster.shell(f"ipamctl --endpoint {cluster.urls[follower]} cluster backup - >/dev/null")
     expect(survivor.get_by_role("main")).to_contain_text("The cluster is healthy")
-    expect_cell(orphan, "10.0.5.0/24", "allocated to after")
+    expect_cell(orphan, "10.0.5.0/24", "assigned to after")
     expect(orphan.locator("#banner")).to_be_empty()

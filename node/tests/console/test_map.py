@@ -27,7 +27,7 @@ def test_clicks_zoom_from_a_slash_8_to_an_address_and_the_back_button_returns(vi
     for cidr in ["10.20.0.0/16", "10.20.3.0/24", "10.20.3.42/32"]:
         cell(page, cidr).click()
     expect(selection(page)).to_contain_text("printer-2f")
-    for cidr, words in [(1, "reserved: gateway"), (152, "in grace period"), (160, "free"), (42, "allocated to printer-2f")]:
+    for cidr, words in [(1, "reserved: gateway"), (152, "in grace period"), (160, "free"), (42, "assigned to printer-2f")]:
         expect_cell(page, f"10.20.3.{cidr}/32", words)
     page.reload()
     expect(selection(page)).to_contain_text("printer-2f")
@@ -55,7 +55,7 @@ def test_ipv6_pools_with_several_cidrs_and_partial_octets(visit):
     page = visit("acme-corp/pools/berlin-lan-v6", "viewer")
     cell(page, "2001:db8:2003:120::/72").click()
     expect_cell(page, "2001:db8:2003:120::1/128", "gateway")
-    tree = page.get_by_role("navigation", name="Pools", exact=True)
+    tree = page.get_by_role("navigation", name="Sites and subnets", exact=True)
     tree.get_by_title("public").first.click()
     expect(page.get_by_role("gridcell")).to_have_count(128 + 64)
     tree.get_by_title("bench").first.click()
@@ -88,7 +88,7 @@ def test_no_view_overflows_a_phone(visit):
         "/pools/berlin-lan?tab=claims": "desk-1",
         "/pools/berlin-v6?tab=free": "2001:db8:2003:8000::/49",
         "/pools/berlin-lan?tab=settings": "DHCP range",
-        "/search?q=10.20.3.42": "Matching pools",
+        "/search?q=10.20.3.42": "Matching sites",
         "/activity": "printer-2f",
         "/cluster": "Members",
     }
@@ -118,7 +118,7 @@ def test_the_keyboard_alone_claims_and_returns_to_the_map(visit, cluster, tenant
         expect(name).to_be_focused()
         page.keyboard.type(claim)
         page.keyboard.press("Enter")
-        expect_cell(page, cursor, f"allocated to {claim}")
+        expect_cell(page, cursor, f"assigned to {claim}")
         expect(cell(page, cursor)).to_be_focused()
     assert cluster.request("GET", f"tenants/{tenant}/claims/two")["status"]["allocatedCIDR"] == "10.0.2.0/23"
     expect(selection(page)).to_contain_text("Nametwo")

@@ -44,8 +44,8 @@ def test_the_map_the_inspector_and_the_settings_show_typed_facts(visit: Callable
         (120, "reserved: DHCP range", "DHCP range"),
         (160, "reserved: former DHCP range", "former DHCP range"),
         (9, "reserved: excluded (former gateway)", "excluded"),
-        (1, "allocated to edge", "Router.*Kubernetes"),
-        (101, "allocated to printer", "Fixed host in a DHCP range"),
+        (1, "assigned to edge", "Router.*Kubernetes"),
+        (101, "assigned to printer", "Fixed host in a DHCP range"),
     ]:
         expect_cell(page, f"10.3.0.{octet}/32", on_map)
         cell(page, f"10.3.0.{octet}/32").click()
@@ -60,7 +60,7 @@ def test_edits_keep_ranges_routers_and_managers(visit: Callable[..., Page], clus
     before = cluster.request("GET", f"tenants/{office}")
     page = visit(f"{office}?select=10.3.0.1/32")
     dialog = page.get_by_role("dialog")
-    choose(page, "Edit pool")
+    choose(page, "Edit subnet")
     dialog.get_by_text("More options").click()
     fill(dialog, Labels="new=1", Excluded="")
     press(dialog, "Save")
@@ -98,7 +98,7 @@ def test_a_dhcp_range_is_dragged_changed_and_removed(visit: Callable[..., Page],
     press(dialog, "Add host")
     expect(selection(page)).to_contain_text("Fixed host in a DHCP range")
 
-    follow(page, "Claims")
+    follow(page, "Addresses")
     expect(rows).to_contain_text([re.compile("10.4.0.100-10.4.0.199DHCP range"), "printer"])
     expect(rows).to_have_count(2)
     press(rows.first, "Change…")

@@ -34,13 +34,13 @@ def test_undo_brings_back_nine_of_ten_hosts_and_names_the_new_holder_of_the_tent
     page = visit(f"{tenant}/pools/lan?tab=claims", "user")
     box(page, "this page").check()
     press(page, "Release…")
-    press(page, "Release 10 claims")
+    press(page, "Release 10 hosts")
     expect_status(page, "Result: 10 released.")
     api("POST", "claims", {"name": "newcomer", "pool": "lan", "cidr": "10.0.0.13"})
     press(page.get_by_role("dialog"), "Undo…")
     expect_status(page, "Preview: 1 refused, 9 ready.")
     assert hosts(api).keys() == {"newcomer"}
-    press(page, "Restore 9 claims")
+    press(page, "Restore 9 hosts")
     expect_status(page, "Result: 1 refused, 9 restored.")
     expect(result(page, "host-3")).to_contain_text(re.compile("Refused.*newcomer"))
     after = hosts(api)
@@ -93,7 +93,7 @@ def test_a_user_restores_one_claim_and_a_viewer_cannot(visit, tenant, api, route
     page = visit(f"{tenant}/{route}", "user")
     press(page, "Restore…")
     expect(result(page, "host-0")).to_contain_text(re.compile("ops/0.*02:00:5e:00:00:00.*<b>desk 0</b>Ready"))
-    press(page, "Restore 1 claim")
+    press(page, "Restore 1 host")
     expect_status(page, "Result: 1 restored.")
     assert hosts(api) == before
 
@@ -111,10 +111,10 @@ def test_a_selection_restores_the_latest_claim_of_a_name_and_its_commands_do_the
     box(page, "host-2").uncheck()
     press(page, "Restore selected…")
     expect_status(page, "Preview: 1 refused, 2 ready.")
-    expect(result(page, "10.0.0.99")).to_contain_text("A later claim")
+    expect(result(page, "10.0.0.99")).to_contain_text("A later host")
     cluster.shell(page.locator(".command").text_content().splitlines()[0])
     assert hosts(api)["host-0"] == before["host-0"]
-    press(page, "Restore 2 claims")
+    press(page, "Restore 2 hosts")
     expect_status(page, "Result: 1 refused, 2 restored.")
     del before["host-2"]
     assert hosts(api) == before
@@ -132,7 +132,7 @@ def test_all_that_one_release_ended_is_restored_across_pools(visit, tenant, api)
     page = visit(f"{tenant}/pools/lab?select=10.1.0.5/32", "user")
     press(selection(page), "Restore…")
     press(page, "Preview all 3")
-    press(page, "Restore 3 claims")
+    press(page, "Restore 3 hosts")
     expect_status(page, "Result: 3 restored.")
     assert hosts(api) == {name: before[name] for name in together}
 

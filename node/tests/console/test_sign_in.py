@@ -69,7 +69,7 @@ def test_a_group_gives_a_role_until_its_binding_is_deleted(context, site, bindin
     expect(page.locator(".user")).to_have_text("Dana Müller · user")
     expect(page).to_have_url(f"{site.url}#/demo/pools/pods?tab=free")
     expect(page.get_by_role("link", name="Access")).to_have_count(0)
-    press(page, "Claim")
+    press(page, "Assign a block")
     fill(page.get_by_role("dialog"), Name="by-dana")
     page.keyboard.press("Enter")
     expect(page.get_by_role("dialog")).to_have_count(0)
@@ -163,7 +163,7 @@ def test_a_half_filled_form_survives_the_expiry_of_the_token(context, site, bind
     context.clear_cookies()
     press(page, CONTINUE)
     log_in(page, "dana")
-    press(page, "Claim")
+    press(page, "Assign a block")
     fill(page.get_by_role("dialog"), Name="survivor", Note="typed before")
 
     page.evaluate("(token) => sessionStorage.setItem('ipamd.token', token)", expired)
@@ -177,7 +177,7 @@ def test_a_half_filled_form_survives_the_expiry_of_the_token(context, site, bind
     with popup.value.expect_event("close"):
         log_in(popup.value, "dana")
     expect(again).to_have_count(0)
-    press(page.get_by_role("dialog"), "Claim")
+    press(page.get_by_role("dialog"), "Assign")
     expect(page.get_by_role("dialog")).to_have_count(0)
     assert site.cluster.request("GET", "tenants/demo/claims/survivor")["description"] == "typed before"
 

@@ -59,10 +59,10 @@ def console(visit: Callable[..., Page], cluster: Cluster, tenant: str) -> Consol
 
 @pytest.mark.smoke
 def test_two_sites_hold_their_first_and_last_subnets_and_have_their_own_vlans(console: Console) -> None:
-    console.add("site", Name="corp", CIDR="10.0.0.0/8")
+    console.add("site", Name="corp", Network="10.0.0.0/8")
     for site, net, subnet in ("berlin", "10.1", "0"), ("paris", "10.2", "255"):
-        console.add("site", Name=site, CIDR=f"{net}.0.0/16")
-        console.begin("subnet", site, Name=f"{site}-lan", CIDR=f"{net}.{subnet}.0/24")
+        console.add("site", Name=site, Network=f"{net}.0.0/16")
+        console.begin("subnet", site, Name=f"{site}-lan", Network=f"{net}.{subnet}.0/24")
         press(console.dialog, "Next free")
         expect(console.dialog).to_contain_text("and VLAN 100")
         console.submit("Add subnet")
@@ -71,9 +71,9 @@ def test_two_sites_hold_their_first_and_last_subnets_and_have_their_own_vlans(co
 
 
 def test_a_subnet_is_the_same_at_the_top_level_and_in_a_site(console: Console) -> None:
-    console.add("site", Name="berlin", CIDR="10.1.0.0/16")
+    console.add("site", Name="berlin", Network="10.1.0.0/16")
     console.add("subnet", "berlin", Name="inner", VLAN="10")
-    console.begin("site", Name="outer", CIDR="10.2.0.0/24")
+    console.begin("site", Name="outer", Network="10.2.0.0/24")
     console.dialog.get_by_role("radio", name="holds hosts").check()
     fill(console.dialog, VLAN="10")
     console.submit("Add subnet")
@@ -85,7 +85,7 @@ def test_a_subnet_is_the_same_at_the_top_level_and_in_a_site(console: Console) -
 
 def test_a_host_has_a_custom_field_and_never_the_network_address(console: Console) -> None:
     console.create("berlin", cidrs=["10.1.0.0/16"], defaultPrefixLength=24)
-    console.add("subnet", "berlin", Name="lab", CIDR="10.1.1.0/24", Gateway="")
+    console.add("subnet", "berlin", Name="lab", Network="10.1.1.0/24", Gateway="")
     expect(console.page.locator(".page-head .primary")).to_have_text("Add a host")
     console.add("host", "lab", Name="web", Labels="rack = R12")
     host = console.read("web", "claims")
@@ -97,20 +97,20 @@ def test_a_pool_that_reserves_its_ends_is_made_a_site(console: Console, in_use: 
     console.create("berlin", cidrs=["10.1.0.0/16"], usableOnly=True, gateway="first")
     if in_use:
         console.create("web", "claims", pool="berlin", cidr="10.1.9.9")
-    console.begin("subnet", Name="first", CIDR="10.1.0.0/24")
+    console.begin("subnet", Name="first", Network="10.1.0.0/24")
     for button in "Add it inside berlin", "Make berlin a site…", "Make it a site":
         press(console.dialog, button)
     expect(console.dialog).to_contain_text("first gets 10.1.0.0/24")
     console.submit("Add subnet")
-    console.add("subnet", "berlin", Name="last", CIDR="10.1.255.0/24")
+    console.add("subnet", "berlin", Name="last", Network="10.1.255.0/24")
 
 
 @pytest.mark.parametrize("in_site", [False, True])
 def test_a_second_customer_is_offered_a_vrf(console: Console, in_site: bool) -> None:
     if in_site:
-        console.add("site", Name="berlin", CIDR="10.0.0.0/16")
-    console.add("subnet", Name="acme", CIDR="10.0.0.0/24")
-    console.begin("subnet", Name="globex", CIDR="10.0.0.0/24")
+        console.add("site", Name="berlin", Network="10.0.0.0/16")
+    console.add("subnet", Name="acme", Network="10.0.0.0/24")
+    console.begin("subnet", Name="globex", Network="10.0.0.0/24")
     press(console.dialog, "Use another VRF")
     console.submit("Add subnet")
     assert [console.read(name)["status"]["space"] for name in ("acme", "globex")] == ["default", "globex"]
@@ -152,7 +152,7 @@ def test_a_site_without_a_domain_is_offered_one_with_a_preview(console: Console)
 def test_an_edit_neither_shows_nor_drops_the_label_of_the_vlan(console: Console) -> None:
     console.create("lab", cidrs=["10.1.0.0/24"], vlan=10, labels={"a": "b"})
     console.open("lab")
-    choose(console.page, "Edit pool")
+    choose(console.page, "Edit subnet")
     console.dialog.get_by_text("More options").click()
     expect(console.dialog.get_by_label("Labels")).to_have_value("a=b")
     fill(console.dialog, Labels="vlan=11")
@@ -170,7 +170,7 @@ def test_the_form_needs_no_vlan_field_during_an_upgrade(console: Console) -> Non
             route.fallback()
 
     console.page.route("**/v1/tenants/*/pools*", refuse_the_fields)
-    console.add("site", Name="berlin", CIDR="10.1.0.0/16")
+    console.add("site", Name="berlin", Network="10.1.0.0/16")
     console.add("subnet", "berlin", Name="lab", VLAN="10")
     assert console.read("lab")["labels"] == {"vlan": "10"}
 
@@ -197,9 +197,9 @@ def test_an_ipv6_host_counts_as_one_address(console: Console) -> None:
     console.create("six", cidrs=["fd00::/48"])
     console.create("lab", parent="six", prefixLength=64)
     console.create("web", "claims", pool="lab")
-    expect(console.page.locator(".stats div").last).to_have_text("IPv6 address claimed1")
+    expect(console.page.locator(".stats div").last).to_have_text("IPv6 address in use1")
     console.create("block", "claims", pool="six", prefixLength=63)
-    expect(console.page.locator(".stats div").last).to_have_text("IPv6 blocks of up to a /64 claimed3")
+    expect(console.page.locator(".stats div").last).to_have_text("IPv6 blocks of up to a /64 in use3")
 
 
 def test_the_import_command_of_an_empty_tenant_has_the_credentials(
@@ -225,7 +225,7 @@ def test_the_welcome_page_has_a_heading(visit: Callable[..., Page]) -> None:
 @pytest.mark.parametrize("fails", [False, True])
 def test_a_site_is_added_around_its_subnets(console: Console, fails: bool) -> None:
     console.create("office", cidrs=["10.1.0.0/24"], vlan=100)
-    console.begin("site", Name="london", CIDR="10.1.0.0/16")
+    console.begin("site", Name="london", Network="10.1.0.0/16")
     press(console.dialog, "Add it around the existing subnets…")
     expect(console.dialog).to_contain_text("london will hold 1 subnet.")
     if fails:
@@ -241,7 +241,7 @@ def test_a_site_is_added_around_its_subnets(console: Console, fails: bool) -> No
 
 def test_a_name_that_works_is_offered(console: Console) -> None:
     console.create("servers", cidrs=["10.1.0.0/24"])
-    console.begin("site", Name="New York", CIDR="10.2.0.0/16")
+    console.begin("site", Name="New York", Network="10.2.0.0/16")
     press(console.dialog, "Name it New-York")
     console.submit("Add site")
     console.begin("subnet", "New-York", Name="servers")

@@ -65,7 +65,7 @@ def test_a_full_subnet_comes_first_and_divided_sites_are_not_full(visit, cluster
     operations = [{"createClaim": {"name": f"host{number}", "pool": "net6b"}} for number in range(127)]
     cluster.request("POST", f"tenants/{tenant}/batch", {"atomic": True, "operations": operations})
     page = visit(tenant, "viewer")
-    expect(column(page, "Pool")).to_have_text(["net6b"])
+    expect(column(page, "Subnet")).to_have_text(["net6b"])
     expect(page.locator(".fullest .name")).to_have_text(["net6b"])
     expect(page.locator("a:has(.critical, .high)").filter(has_text="site")).to_have_count(0)
     follow(page, "1 nearly full")
@@ -96,7 +96,7 @@ def test_subnets_are_sorted_filtered_and_live(visit, cluster, tenant):
     create(cluster, tenant, "claims", name="second", pool="voice")
     expect(column(page, "Full")).to_have_text(["33%"])
     page.goto(page.url.replace("site=berlin", "site=typo"))
-    expect(page.get_by_text("no pool typo")).to_be_visible()
+    expect(page.get_by_text("no site or subnet typo")).to_be_visible()
 
 
 @pytest.mark.usefixtures("site")
@@ -217,7 +217,7 @@ def test_a_site_without_a_prefix_is_filtered_exported_and_extended(visit, cluste
     rows = download(page, tmp_path, "Subnets with their hosts (CSV)")[1]
     assert (rows[0]["label:site"], rows[0]["VLAN ranges"], rows[1]["Site"]) == ("London", "'20-29", "London")
     press(page, "Add a subnet")
-    fill(page.get_by_role("dialog"), Name="voice", CIDR="10.1.1.0/24", VLAN="next")
+    fill(page.get_by_role("dialog"), Name="voice", Network="10.1.1.0/24", VLAN="next")
     press(page, "Add subnet")
     expect(page.get_by_role("dialog")).to_have_count(0)
     assert cluster.request("GET", f"tenants/{tenant}/pools/voice")["labels"] == {"site": "London", "vlan": "21"}

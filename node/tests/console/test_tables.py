@@ -47,14 +47,14 @@ def test_chosen_columns_are_in_the_url_remembered_and_downloaded(visit, cluster,
     page.get_by_label("Another label's key").fill("constructor")
     page.keyboard.press("Enter")
     page.keyboard.press("Escape")
-    headings = ["Block", "Name", "DNS name", "MAC address", "Labels", "rack", "constructor"]
+    headings = ["Address", "Name", "DNS name", "MAC address", "Labels", "rack", "constructor"]
     cells = ["10.0.0.0/24", "web", "web.example.org", "02:00:5e:10:00:01", "env=prod", "r1", ""]
     expect(page.locator("th")).to_have_text(headings)
     expect(page.locator("td")).to_have_text(cells)
     expect(page.get_by_role("checkbox")).to_have_count(0)
     shared = page.url
     follow(page, "Map")
-    follow(page, "Claims")
+    follow(page, "Addresses")
     expect(page.locator("th")).to_have_text(headings)
     page.evaluate("localStorage.clear()")
     page.goto(shared)

@@ -33,8 +33,8 @@ async function roleFields(tenant, pool) {
       value: pool && "user",
       options: [
         ["viewer", "Viewer: read only"],
-        ["user", "User: also claims and releases"],
-        ["operator", "Operator: also manages pools"],
+        ["user", "User: also adds and releases hosts"],
+        ["operator", "Operator: also manages sites and subnets"],
         ["admin", "Admin: everything, in all tenants"],
       ],
     },
@@ -46,10 +46,10 @@ async function roleFields(tenant, pool) {
     },
     {
       name: "pools",
-      label: "Only in pools",
+      label: "Only in",
       value: pool,
-      placeholder: "all pools",
-      hint: "Names of subnets or sites, with commas between them. The role covers the pools below them, and still reads the whole tenant.",
+      placeholder: "all sites and subnets",
+      hint: "Names of subnets or sites, with commas between them. The role covers everything inside them, and still reads the whole tenant.",
       suggestions: known?.items.map(({ name }) => name),
       codes: ["pool_not_found", "pool_is_alias"],
     },
@@ -63,9 +63,10 @@ async function roleFields(tenant, pool) {
 function parseRole({ role = "", tenant, pools: text = "" }) {
   if (role === "admin" && tenant) throw refusal("tenant", "An admin has access to every tenant. Choose All tenants.");
   const pools = text.split(/[\s,]+/).filter(Boolean);
-  if (pools.length > 0 && !["user", "operator"].includes(role)) throw refusal("role", "Choose User or Operator for these pools.");
-  if (pools.length > 0 && !tenant) throw refusal("tenant", "Choose the tenant of these pools.");
-  if (pools.some((name) => name.includes("/"))) throw refusal("pools", "Enter the name of the pool, not its CIDR.");
+  if (pools.length > 0 && !["user", "operator"].includes(role))
+    throw refusal("role", "Choose User or Operator for these sites or subnets.");
+  if (pools.length > 0 && !tenant) throw refusal("tenant", "Choose the tenant of these sites or subnets.");
+  if (pools.some((name) => name.includes("/"))) throw refusal("pools", "Enter the name of the site or subnet, not its address.");
   return {
     roles: [{ role, tenant: tenant || undefined, pools }],
     flags: { role: tenant ? `${role}@${tenant}` : role, pool: pools },

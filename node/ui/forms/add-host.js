@@ -7,9 +7,10 @@ import { h } from "../lib/dom.js";
 import { splitLabels } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
 import { isSite } from "../lib/pool-defaults.js";
-import { decode, get, isTemporary, list, open, problemOf, tenantPath } from "../state/api.js";
+import { takenSentence } from "../lib/refusals.js";
+import { ApiError, decode, get, isTemporary, list, open, problemOf, tenantPath } from "../state/api.js";
 import { furtherName, hostName, isHost, matchingSubnet, otherFamily, poolOf } from "../state/dual-stack.js";
-import { descendants, pools } from "../state/pools.js";
+import { descendants, pools, siteMembers } from "../state/pools.js";
 import { blockHref, go } from "../state/route.js";
 import { hasRole } from "../state/session.js";
 import { toast } from "../widgets/parts.js";
@@ -17,7 +18,9 @@ import { claimRequest, holderFields } from "./claim.js";
 import { NAME, poolOption } from "./fields.js";
 import { openDialog, refusal } from "./form.js";
 import { repeatedLabelsWarning } from "./host.js";
+import { nameRemedy } from "./names.js";
 import { canEditPool } from "./range.js";
+import { takeOutRemedy } from "./take-out.js";
 
 /** @typedef {{cidr?: string, prefixLength?: number, router?: boolean, inDhcpRange?: boolean}} Block */
 /** @typedef {{pool: Pool, block: Block}} Placement */
@@ -61,7 +64,9 @@ export function hostSubnets(tenant, site) {
   /** @type {(pool: Pool) => boolean} A subnet stays one for its hosts if a part of it becomes a pool. */
   const holdsHosts = (pool) =>
     !isSite(pool) || (pool.status.claims.allocated > 0 && pool.status.defaultPrefixLength === pool.status.maxPrefixLength);
-  return [...(site ? [site] : []), ...descendants(site?.name)].filter((pool) => holdsHosts(pool) && canAddHost(tenant, pool));
+  return (site ? [site, ...siteMembers(site.name)] : descendants()).filter(
+    (pool) => holdsHosts(pool) && canAddHost(tenant, pool),
+  );
 }
 
 /**
@@ -104,7 +109,7 @@ function openHostForm(tenant, subnets, address, kind) {
     fields: [
       NAME,
       ...(only ? [] : [choice]),
-      { name: "cidr", label: "Address", value: address, placeholder: NEXT_FREE, codes: ["address_taken", "pool_exhausted"] },
+      { name: "cidr", label: "Address", value: address, placeholder: NEXT_FREE, codes: ["pool_exhausted"] },
       { name: "otherPool", label: "", options: [] },
       { name: "otherCidr", label: "" },
       ...holderFields(),
@@ -136,6 +141,7 @@ function openHostForm(tenant, subnets, address, kind) {
         : `A host named ${typedName} exists. This adds an address to it, as ${name}. For another device, change the name.`;
       return typedName && name !== typedName && h("p", { class: "callout warning" }, text);
     },
+    remedy: (problem, form) => nameRemedy(problem, form) ?? takeOutRemedy(tenant, problem, form, "add the host"),
     ...outcome(tenant),
   });
 }
@@ -194,6 +200,7 @@ export function addSecondAddress(tenant, pool, { name, owner = "", description =
       checkKinds(values, [other]);
       return secondRequest(tenant, other, host);
     },
+    remedy: (problem, form) => takeOutRemedy(tenant, problem, form, "add it"),
     ...outcome(tenant),
   });
 }
@@ -265,9 +272,10 @@ async function place(tenant, pool, values, field) {
   const source = typeof innermost === "string" && pools.byName.get(innermost);
   if (!source) throw refusal(field, `No subnet of this tenant contains ${ip.address(address)}.`);
   const kind = KINDS[lookup.allocation?.reservedAs ?? ""];
-  if (kind && !values[kind]) {
-    const fact = `${ip.address(address)} is ${KIND_FIELDS[kind].place}`;
-    throw kind in values ? refusal(kind, `${fact}. Confirm this, or use another address.`) : refusal(field, `${fact}.`);
+  if (kind && lookup.allocation && !values[kind]) {
+    const fact = takenSentence(ip.cidr(address), lookup.allocation, poolOf);
+    if (kind in values) throw refusal(kind, `${fact} Confirm this, or use another address.`);
+    throw refusal(field, `${fact} An operator of ${source.name} can add a host there.`);
   }
   return { pool: source, block: { cidr: ip.cidr(address), ...(kind && { [kind]: true }) } };
 }
@@ -313,7 +321,7 @@ async function firstRequest(tenant, placement, values) {
     await dryRun(request);
     return { ...request, isOtherDevice: false };
   } catch (error) {
-    if (!NAME.codes?.includes(problemOf(error).code)) throw error;
+    if (!NAME.codes?.includes(problemOf(error).code)) throw atAddress(error, "cidr");
     /** @type {Claim} */
     const existing = await get(tenantPath(tenant, "claims", name));
     if (!isHost(existing)) throw error;
@@ -323,8 +331,18 @@ async function firstRequest(tenant, placement, values) {
     if (here) throw refusal("name", `${name} already has ${ip.short(here.cidrs?.[0] ?? "")} in this subnet.`);
     if (existing.status.pool === placement.pool.name) throw error;
     const isOtherDevice = poolOf(existing.status.pool)?.status.space !== placement.pool.status.space;
-    return { ...(await furtherRequest(tenant, placement, values)), isOtherDevice };
+    const further = await furtherRequest(tenant, placement, values).catch((error) => Promise.reject(atAddress(error, "cidr")));
+    return { ...further, isOtherDevice };
   }
+}
+
+/**
+ * Places the refusal of a taken address at a field. The API does not say which of a host's two addresses it means.
+ * @param {unknown} error
+ * @param {string} field
+ */
+function atAddress(error, field) {
+  return error instanceof ApiError && error.problem.code === "address_taken" ? new ApiError({ ...error.problem, field }) : error;
 }
 
 /** @type {typeof furtherRequest} Its refusals appear at the address of the other family. */
@@ -333,7 +351,9 @@ async function secondRequest(tenant, placement, values) {
     return await furtherRequest(tenant, placement, values);
   } catch (error) {
     const problem = problemOf(error);
-    throw isTemporary(problem) ? error : refusal("otherCidr", problem.detail);
+    throw isTemporary(problem) || problem.code === "address_taken"
+      ? atAddress(error, "otherCidr")
+      : refusal("otherCidr", problem.detail);
   }
 }
 
@@ -371,7 +391,7 @@ async function dryRun(request) {
  * @param {number} status
  */
 function newClaim(claim, status) {
-  if (status === 200) throw refusal("name", `A claim with this name already holds ${ip.short(claim.status.allocatedCIDR)}.`);
+  if (status === 200) throw refusal("name", `A host with this name already has ${ip.short(claim.status.allocatedCIDR)}.`);
   return claim;
 }
 
@@ -407,7 +427,7 @@ function outcome(tenant) {
       const [first, ...more] = claimsOf(answer);
       if (!first) return;
       go(blockHref(first.status.pool, first.status.allocatedCIDR));
-      toast(`Claimed ${[first, ...more].map(addressOf).join(" and ")} for ${hostName(first.name)}. ${warning}`);
+      toast(`Added ${hostName(first.name)} at ${[first, ...more].map(addressOf).join(" and ")}. ${warning}`);
     },
   };
 }

@@ -1,24 +1,27 @@
 // The form that adds a site or a subnet, at the top level or inside another pool.
 
-/** @import {Pool, Problem} from "../types.js" */
+/** @import {Pool} from "../types.js" */
 /** @import {Field, Form, Values} from "./form.js" */
 
 import { h } from "../lib/dom.js";
 import { duration, plural } from "../lib/format.js";
+import * as ip from "../lib/ip.js";
 import { isSite, parseVlan, siteDefaults, siteVlanDefaults, subnetDefaults, vlanText } from "../lib/pool-defaults.js";
+import { nameTakenSentence } from "../lib/refusals.js";
 import { ownVlan } from "../lib/vlan-domain.js";
 import { nameFrom } from "../sheet/words.js";
 import { tenantPath } from "../state/api.js";
-import { namesake } from "../state/dual-stack.js";
+import { namesake, poolOf } from "../state/dual-stack.js";
 import { ancestors, descendants, pools } from "../state/pools.js";
 import { currentRoute, go, poolHref } from "../state/route.js";
 import { hasRole, limitedRoles } from "../state/session.js";
 import { hasVlanField } from "../state/vlans.js";
-import { button, toast } from "../widgets/parts.js";
+import { toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
 import { NAME } from "./fields.js";
 import { openDialog, refusal } from "./form.js";
 import { insertSite } from "./insert-site.js";
+import { freePoolName, nameRemedy } from "./names.js";
 import { adaptPlacement, placementFields, placementRemedy, readPlacement } from "./placement.js";
 import { poolEdit, poolFields, showInherited } from "./pool-fields.js";
 import { vlanRemedy } from "./vlan.js";
@@ -35,8 +38,6 @@ const HOLDS = {
 };
 /** @type {Field} */
 const OWNER = { name: "owner", label: "Owner", placeholder: "optional; cannot be changed later", advanced: true };
-
-const NAME_TAKEN = "A site or subnet with this name already exists.";
 
 /** A second click must not open a second form while the first waits for the node. */
 let isOpening = false;
@@ -90,7 +91,7 @@ async function addPool(tenant, holds, opened, cidr) {
       return createRequest(tenant, values, edited);
     },
     remedy: (problem, form) =>
-      nameRemedy(problem, form) ??
+      nameRemedy(problem, form, () => proposedName(form.values())) ??
       placementRemedy(tenant, problem, form, () => insertSite(tenant, form.values(), settings, () => dialog.close())) ??
       vlanRemedy(tenant, problem, form, pools.byName.get(form.values().parent ?? "")),
     preview,
@@ -126,7 +127,7 @@ function proposeSettings(form, { parent, size = { bits: 32, length: 16 }, hasDom
   // In a part of another tenant's pool, that tenant decides the VLAN.
   const mayHaveDomain = hasDomains && !(parent && (ancestors(parent)[0] ?? parent).parent);
   const twin = subnet && mayHaveDomain ? namesake(name, size.bits, parent?.status.space ?? (space || "default")) : undefined;
-  const isTwin = twin && ownVlan(twin) && twin.status.vlanDomain === parent?.status.vlanDomain;
+  const isTwin = twin && ownVlan(twin) && twin.status.vlanDomain === (parent?.status.vlanDomain ?? form.entered().vlanDomain);
   propose("vlan", { value: isTwin ? vlanText({ sameAs: twin.name }) : "", hidden: !subnet });
   const site = !subnet && mayHaveDomain ? siteVlanDefaults(nameFrom(name), parent) : undefined;
   // The subnets of a site without a prefix each have its domain, ranges and label.
@@ -142,19 +143,13 @@ function proposeSettings(form, { parent, size = { bits: 32, length: 16 }, hasDom
 }
 
 /**
- * Offers a valid name that no pool has.
- * @param {Problem} problem
- * @param {Form} form
+ * The name to propose if the form's name is taken or not valid.
+ * @param {Values} values
  */
-function nameRemedy({ field, fields }, form) {
-  const { name = "", parent, vlanDomain, space } = form.values();
-  const valid = nameFrom(name);
-  if (!valid || (fields?.[0]?.field ?? field) !== "name") return undefined;
-  const qualified = [parent, vlanDomain, space].flatMap((place) =>
-    place && place !== valid ? nameFrom(`${place}-${valid}`) : [],
-  );
-  const free = [valid, ...qualified, `${valid}-2`].find((it) => !pools.byName.has(it));
-  return free !== name && free && button(`Name it ${free}`, () => form.enter("name", free));
+function proposedName({ name = "", parent = "", cidr = "", labels = "", vlanDomain, space }) {
+  const bits = ip.parse(cidr)?.bits;
+  const family = bits ? (bits === 32 ? "IPv4" : "IPv6") : pools.byName.get(parent)?.status.family;
+  return freePoolName(name, { site: parent || /^site=(.+)$/m.exec(labels)?.[1] || vlanDomain || space || undefined, family });
 }
 
 /**
@@ -163,7 +158,7 @@ function nameRemedy({ field, fields }, form) {
  * @param {Values} edited
  */
 async function createRequest(tenant, values, edited) {
-  if (pools.byName.has(values.name ?? "")) throw refusal("name", NAME_TAKEN);
+  if (values.name && pools.byName.has(values.name)) throw refusal("name", nameTakenSentence(values.name, poolOf));
   const place = readPlacement(tenant, values);
   const { body, flags } = await poolEdit(edited, undefined, place.parent);
   const owner = values.owner || undefined;
@@ -180,7 +175,7 @@ async function createRequest(tenant, values, edited) {
  * @param {number} httpStatus
  */
 function preview({ name, status }, httpStatus) {
-  if (httpStatus === 200) throw refusal("name", NAME_TAKEN);
+  if (httpStatus === 200) throw refusal("name", nameTakenSentence(name, poolOf));
   const { allocatedCIDRs, cidrs, space, vlan, capacity } = status;
   return [
     `${name} gets `,

@@ -7,7 +7,9 @@ import { h } from "../lib/dom.js";
 import { plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
 import { isSite } from "../lib/pool-defaults.js";
+import { reworded } from "../lib/vocabulary.js";
 import { decode, get, open, problemOf, tenantPath } from "../state/api.js";
+import { poolOf } from "../state/dual-stack.js";
 import { ancestors, descendants, pools, spaces } from "../state/pools.js";
 import { hasRole } from "../state/session.js";
 import { checkbox } from "../widgets/parts.js";
@@ -157,7 +159,7 @@ function effectsOf(row, { before, after, holdersTotal, differences = [], access 
     ...resized,
     ...(holdersTotal > 0 ? [`The mask, gateway or routes change for ${plural(holdersTotal, "host")}.`] : []),
     ...differences.map((it) => `${it.pool}: ${it.field} ${it.before} → ${it.after}`),
-    ...access,
+    ...access.map((sentence) => reworded(sentence, poolOf)),
   ];
 }
 

@@ -53,7 +53,7 @@ import { openPreview } from "./rows.js";
 /**
  * @typedef {object} BulkSpec
  * @property {string} title
- * @property {string} [noun] What a row is; by default, a claim.
+ * @property {string} noun What a row is.
  * @property {string} introduction
  * @property {Content} [fields]
  * @property {string} submit A verb, such as "Save".
@@ -79,7 +79,7 @@ export function openBulkDialog(targets, spec, onSettled) {
     same: ["No change", "neutral"],
     unchecked: ["Not checked", "neutral"],
   };
-  const { noun = "claim" } = spec;
+  const { noun } = spec;
   const commands = h("div");
   /** @type {Job[]} */
   let jobs = [];
@@ -179,7 +179,11 @@ export function openBulkDialog(targets, spec, onSettled) {
     failure = outage;
     const lines = having("ready").flatMap((job) => plan.commands(job.target));
     const script = h("div", { class: "command" }, h("code", {}, lines.join("\n")));
-    const caveat = h("small", {}, `These commands do not check whether somebody has edited a ${noun} since you selected it.`);
+    const caveat = h(
+      "small",
+      {},
+      `These commands do not check whether somebody has edited these ${noun}s since you selected them.`,
+    );
     patch(
       commands,
       lines.length > 0 && h("details", {}, h("summary", {}, "With ipamctl"), script, targets[0]?.revision && caveat),

@@ -8,6 +8,7 @@ import { h } from "../lib/dom.js";
 import { duration, pairs } from "../lib/format.js";
 import { splitLabels } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
+import { claimNoun } from "../lib/vocabulary.js";
 import { get, tenantPath } from "../state/api.js";
 import { pools } from "../state/pools.js";
 import { blockHref, go, hrefWith, replace } from "../state/route.js";
@@ -17,6 +18,7 @@ import { ipamctl } from "./command.js";
 import { NAME, parseDuration, parseLabels, sizeOptions } from "./fields.js";
 import { createForm, inSequence, openDialog, refusal } from "./form.js";
 import { hostEdit, hostFields, othersField, repeatedLabelsWarning, subnetWarning } from "./host.js";
+import { nameRemedy } from "./names.js";
 import { offerUndo } from "./restore.js";
 import { ANNOTATIONS, GRACE, LABELS, MANAGER, NOTE, RECLAIM_POLICY, settingFields, settingsEdit } from "./settings.js";
 
@@ -29,13 +31,14 @@ const SETTINGS = [
   NOTE,
   LABELS,
   LEASE,
-  ...[{ ...GRACE, placeholder: "that of the pool" }, RECLAIM_POLICY, ANNOTATIONS, MANAGER].map((it) => ({
+  ...[{ ...GRACE, placeholder: "that of the subnet" }, RECLAIM_POLICY, ANNOTATIONS, MANAGER].map((it) => ({
     ...it,
     advanced: true,
   })),
   { name: "router", label: "This is the router", kind: "switch", flag: "router", advanced: true },
   { name: "inDhcpRange", label: "Fixed host in a DHCP range", kind: "switch", flag: "in-dhcp-range", advanced: true },
 ];
+export const BLOCK_NOTICE = "A block goes to one user as a whole, and cannot hold hosts.";
 /** The fields that the claims of a dual-stack host have in common. */
 const SHARED = ["dns-name", "mac", "owner", "description"];
 
@@ -50,9 +53,9 @@ export function claimNext(tenant, pool) {
   const usual = maxPrefixLength >= 64 && minPrefixLength < 64 ? 64 : maxPrefixLength;
   const spec = claimSpec(tenant, pool, defaultPrefixLength ?? usual, (length) => ({ prefixLength: length }));
   openDialog(
-    `Claim from ${pool.name}`,
-    "You get the block that is next when you press Claim. To get an exact block, select it on the map.",
-    { ...spec, submit: "Claim" },
+    `Assign a block of ${pool.name}`,
+    `${BLOCK_NOTICE} You get the next free block. To get an exact block, select it on the map.`,
+    { ...spec, submit: "Assign" },
   );
 }
 
@@ -68,7 +71,7 @@ export function claimBlockForm(tenant, pool, initial, onClaimed) {
   const { minPrefixLength, maxPrefixLength } = pool.status;
   const allowedLength = () => Math.min(maxPrefixLength, Math.max(minPrefixLength, selected.length));
   const spec = claimSpec(tenant, pool, allowedLength(), (length) => ({ cidr: ip.cidr(ip.resize(selected, length)) }), onClaimed);
-  const { element, check } = createForm(spec);
+  const { element, check, refresh } = createForm(spec);
   const size = /** @type {HTMLSelectElement} */ (element.elements.namedItem("prefixLength"));
   size.addEventListener("change", () => {
     // A larger block may overlap an allocation. The form then stays, and shows the refusal.
@@ -84,6 +87,7 @@ export function claimBlockForm(tenant, pool, initial, onClaimed) {
       if (ip.compare(block, selected) === 0) return;
       selected = block;
       size.value = String(allowedLength());
+      refresh();
       check();
     },
   };
@@ -111,19 +115,22 @@ function claimSpec(tenant, pool, length, block, onClaimed = ({ status }) => go(b
   ];
   return {
     fields,
-    submit: "Claim this block",
+    submit: ({ purpose, prefixLength }) =>
+      purpose ? "Reserve" : Number(prefixLength) === bits ? "Add host" : "Assign this block",
+    remedy: nameRemedy,
     request: (values) => claimRequest(tenant, pool.name, values, block(Number(values.prefixLength))),
     preview: (/** @type {Claim} */ claim, status) => {
       const cidr = ip.short(claim.status.allocatedCIDR);
       // The API treats a repeated claim as a success, but the user asked for a new block.
-      if (status === 200) throw refusal("name", `A claim with this name already holds ${cidr}.`);
+      if (status === 200)
+        throw refusal("name", `A ${claimNoun(claim.status.allocatedCIDR, claim.purpose)} with this name already has ${cidr}.`);
       return [claim.purpose === "Reservation" ? "This reserves " : "You will get ", h("strong", { class: "address" }, cidr), "."];
     },
     warn: async (claim) => [subnetWarning(claim), await repeatedLabelsWarning(tenant, claim)].filter(Boolean).join(" "),
     done: (/** @type {Claim} */ claim, warning) => {
       const { name, purpose, status } = claim;
       onClaimed(claim);
-      toast(`${purpose === "Reservation" ? "Reserved" : "Claimed"} ${ip.short(status.allocatedCIDR)} as ${name}. ${warning}`);
+      toast(`Added the ${claimNoun(status.allocatedCIDR, purpose)} ${name} at ${ip.short(status.allocatedCIDR)}. ${warning}`);
     },
   };
 }
@@ -182,7 +189,7 @@ export function editClaim(tenant, claim, others) {
   const shown = { ...claim, labels: splitLabels(claim.labels).others, manager: claim.status.manager };
   const owner = { ...OWNER, value: claim.owner };
   const both = othersField(others, "Apply changes of DNS name, MAC address, owner and note also to", "true");
-  openDialog(`Edit ${claim.name}`, `The claim keeps ${ip.short(claim.status.allocatedCIDR)}.`, {
+  openDialog(`Edit ${claim.name}`, `${claim.name} keeps ${ip.short(claim.status.allocatedCIDR)}.`, {
     fields: [...hostFields(claim.labels), owner, ...settingFields(settings, shown), ...both],
     submit: "Save",
     request: (values, edited) => {
@@ -230,8 +237,9 @@ export function releaseClaim(tenant, claim, others) {
   const { generation, pool } = status;
   const cidr = ip.short(status.allocatedCIDR);
   const grace = typeof pool === "string" && pools.byName.get(pool)?.graceSeconds;
+  const noun = claimNoun(status.allocatedCIDR, claim.purpose);
   let released = [{ name, cidr: status.allocatedCIDR, generation }];
-  openDialog(`Release ${name}?`, `The claim gives up ${cidr}. A newer claim of the same name is not affected.`, {
+  openDialog(`Release ${name}?`, `${name} gives up ${cidr}. A newer ${noun} of the same name is not affected.`, {
     fields: othersField(others, "Also release", ""),
     submit: "Release",
     danger: true,
@@ -247,11 +255,11 @@ export function releaseClaim(tenant, claim, others) {
       return { method: "POST", path: tenantPath(tenant, "batch"), body: { atomic: true, operations }, command };
     },
     preview: () =>
-      grace ? `The pool has a grace period of ${duration(grace)}.` : "Make sure that nothing uses the block any more.",
+      grace ? `${pool} has a grace period of ${duration(grace)}.` : `Make sure that nothing uses ${cidr} any more.`,
     done: async () => {
       // Releasing an ended generation also succeeds, so only the claim's present state tells the two cases apart.
       const newer = await get(tenantPath(tenant, "claims", name)).catch(() => undefined);
-      if (newer) toast(`Generation ${generation} had already ended. A newer claim ${name} keeps its block.`);
+      if (newer) toast(`${name} had already been released. A newer ${noun} of that name was left alone.`);
       if (!newer || released.length > 1) offerUndo(tenant, released.slice(newer ? 1 : 0));
     },
   });
@@ -261,9 +269,10 @@ export function releaseClaim(tenant, claim, others) {
  * Ends a released block's grace period.
  * @param {string} tenant
  * @param {Allocation} allocation
+ * @param {() => void} [onFreed]
  */
-export function reclaimBlock(tenant, { cidr, space, generation }) {
-  openDialog(`Free ${ip.short(cidr)} now?`, "This ends the grace period of the block.", {
+export function reclaimBlock(tenant, { cidr, space, generation }, onFreed) {
+  openDialog(`Free ${ip.short(cidr)} now?`, "This ends its grace period.", {
     fields: [],
     submit: "Free now",
     danger: true,
@@ -273,7 +282,10 @@ export function reclaimBlock(tenant, { cidr, space, generation }) {
       body: { cidr, space, generation },
       command: ipamctl(tenant, ["allocation", "reclaim", cidr], { space, generation, yes: true }),
     }),
-    preview: () => "The next claim can get the block, and its last holder may not get it back.",
-    done: () => toast(`Freed ${ip.short(cidr)}.`),
+    preview: () => "Anybody can then get it, and its last holder may not get it back.",
+    done() {
+      toast(`Freed ${ip.short(cidr)}.`);
+      onFreed?.();
+    },
   });
 }

@@ -121,7 +121,7 @@ export function releaseClaims(tenant, { rows: claims, noun, onSettled }) {
   const introduction = `Make sure that nothing uses these addresses any more.${period}`;
   const title = `Release ${plural(claims.length, noun)}?`;
   const spec = { title, noun, introduction, submit: "Release", done: "Released", danger: true, plan: () => plan };
-  openBulkDialog(claims, { ...spec, offerUndo: (released) => offerUndo(tenant, released, noun) }, onSettled);
+  openBulkDialog(claims, { ...spec, offerUndo: (released) => offerUndo(tenant, released) }, onSettled);
 }
 
 /**
@@ -152,6 +152,6 @@ function conflict(claim, now) {
     ? "released or renamed"
     : now.generation === claim.generation
       ? "changed"
-      : "claimed again, moved or handed over";
+      : "added again, moved or handed over";
   return refusal("", `It was ${what} after you selected it.`);
 }

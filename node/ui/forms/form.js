@@ -23,6 +23,12 @@ import { createField } from "./control.js";
  * @property {(name: string, proposal: Proposal) => void} propose
  * @property {(name: string, value: string) => void} enter Acts as if the user had entered the value.
  * @property {() => void} refresh Checks the input again.
+ * @property {(steps: Step[]) => Promise<void>} submitAfter Runs the steps, and then submits. If that fails, it undoes the steps.
+ */
+
+/**
+ * @typedef {() => Promise<{undo: () => Promise<unknown>, remains: string} | undefined>} Step A change that the form's write
+ *   needs. `remains` describes the change, in case it cannot be undone. The result is undefined if there was nothing to change.
  */
 
 /** @typedef {Record<string, string>} Values A checkbox is "true" or "". */
@@ -55,8 +61,7 @@ const EXPLANATIONS = new Map([
     "revision_mismatch",
     "Somebody else changed this after you opened the form. Nothing was saved. Close the form and open it again.",
   ],
-  ["generation_stale", "This claim changed after you opened the form. Nothing was saved. Close the form and open it again."],
-  ["claim_mismatch", "A claim with this name already exists."],
+  ["generation_stale", "Somebody changed this after you opened the form. Nothing was saved. Close the form and open it again."],
 ]);
 const OUTDATED = "Something changed since the last preview, so nothing was saved. Check the new preview and try again.";
 const PARTIAL = "The first part of the change was saved. The message below concerns the rest.";
@@ -129,6 +134,7 @@ export function createForm(spec, close) {
     propose: (name, proposal) => byName.get(name)?.propose(proposal),
     enter: (name, value) => byName.get(name)?.enter(value),
     refresh: () => element.dispatchEvent(new Event("input")),
+    submitAfter: (steps) => whileBusy(() => sendAfter(steps)),
   };
 
   function adapt() {
@@ -211,13 +217,46 @@ export function createForm(spec, close) {
     return fields.filter(({ field, read }) => field.required && !read());
   }
 
-  async function send() {
+  /** Returns whether all required fields are filled in, and shows an error at the first one that is not. */
+  function requireFields() {
     const [empty] = missing();
-    if (empty) {
-      clearTimeout(timer);
-      begin();
-      return showProblem(refusal(empty.field.name, "This field is required.").problem);
+    if (!empty) return true;
+    clearTimeout(timer);
+    begin();
+    showProblem(refusal(empty.field.name, "This field is required.").problem);
+    return false;
+  }
+
+  /** @param {Step[]} steps */
+  async function sendAfter(steps) {
+    if (!requireFields()) return;
+    clearTimeout(timer);
+    begin();
+    [requests, answers] = [[], []];
+    const made = [];
+    /** @param {string} text */
+    const warn = (text) => (element.isConnected ? outcome.prepend(h("p", { class: "callout warning" }, text)) : toast(text));
+    // The write must be the one that the steps were made for.
+    element.inert = true;
+    try {
+      for (const step of steps) made.push(await step());
+      if (!spec.pin || (await check())) await send();
+    } catch (error) {
+      const problem = problemOf(error);
+      showProblem(problem);
+      if (isTemporary(problem)) warn("The range may or may not have been changed. Try again, or check it on the map.");
     }
+    for (const change of answers.length > 0 ? [] : made.filter((it) => it !== undefined).reverse()) {
+      // A write without an answer may still be applied, and its repeat needs the change too.
+      if (isInDoubt) warn(change.remains);
+      else await change.undo().catch((error) => warn(`${change.remains} Undoing that failed: ${problemOf(error).detail}`));
+    }
+    element.inert = false;
+    changed();
+  }
+
+  async function send() {
+    if (!requireFields()) return;
     // A pinned write is only sent once its preview has been on screen.
     if (spec.pin && !pinned) return void (await check());
     if (!spec.pin && !isInDoubt && !(await check())) return;
@@ -245,12 +284,17 @@ export function createForm(spec, close) {
   }
 
   /** @param {SubmitEvent} event */
-  async function onsubmit(event) {
+  function onsubmit(event) {
     event.preventDefault();
+    return whileBusy(send);
+  }
+
+  /** @param {() => Promise<void>} work */
+  async function whileBusy(work) {
     if (isSending) return;
     isSending = true;
     submit.ariaBusy = "true";
-    await send();
+    await work();
     isSending = false;
     submit.ariaBusy = "false";
     fields.find(({ control }) => control.ariaInvalid === "true")?.control.focus();
@@ -266,7 +310,7 @@ export function createForm(spec, close) {
   });
   adapt();
   check();
-  return { element, check };
+  return { element, check, refresh: form.refresh };
 }
 
 /**

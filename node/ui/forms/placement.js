@@ -8,11 +8,11 @@ import { h } from "../lib/dom.js";
 import * as ip from "../lib/ip.js";
 import { isSite, siteDefaults } from "../lib/pool-defaults.js";
 import { tenantPath } from "../state/api.js";
-import { descendants, loadPools, pools, spaces } from "../state/pools.js";
+import { descendants, loadPools, pools, siteOf, spaces } from "../state/pools.js";
 import { hasRole } from "../state/session.js";
 import { button } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
-import { poolOption, sizeOptions, words } from "./fields.js";
+import { lines, poolOption, sizeOptions, words } from "./fields.js";
 import { openDialog, refusal } from "./form.js";
 
 /** What `usableOnly` reserves, by `reservedAs`. */
@@ -29,7 +29,7 @@ export function placementFields(tenant, cidr) {
   const options = [...parents.filter(isSite), ...parents.filter((pool) => !isSite(pool))].map(poolOption);
   const codes = ["cidr_overlap", "address_taken", "family_mismatch", "not_private"];
   return [
-    { name: "cidr", alias: "cidrs", label: "CIDR", value: cidr, codes },
+    { name: "cidr", alias: "cidrs", label: "Network", value: cidr, codes },
     { name: "parent", label: "Inside", options: [["", hasRole("operator", tenant) ? "No site" : "Choose a site"], ...options] },
     { name: "prefixLength", label: "Size", options: [], codes: ["pool_exhausted"] },
     {
@@ -87,13 +87,24 @@ export function readPlacement(tenant, values) {
   if (!parent) {
     if (values.parent) throw refusal("parent", "This site no longer exists.");
     if (!hasRole("operator", tenant)) throw refusal("parent", "Choose a site.", "required");
-    if (!cidr) throw refusal("cidr", `Enter a CIDR${pools.byName.size > 0 ? ", or choose a site" : ""}.`, "required");
+    if (!cidr)
+      throw refusal(
+        "cidr",
+        `Enter a network such as 10.1.0.0/24${pools.byName.size > 0 ? ", or choose a site" : ""}.`,
+        "required",
+      );
     return { body: { cidrs, space }, flags: { cidr: cidrs, space } };
   }
-  if (second) throw refusal("cidr", "Enter one CIDR. Resize can add more later.");
+  if (second) throw refusal("cidr", "Enter one network. Resize can add more later.");
+  const bits = ip.parse(cidr ?? "")?.bits;
+  const { family } = parent.status;
+  if (bits && (bits === 32) !== (family === "IPv4")) {
+    const detail = `${parent.name} has ${family} addresses, so it cannot contain an IPv${bits === 32 ? 4 : 6} network.`;
+    throw refusal("cidr", detail, "family_mismatch");
+  }
   if (space && space !== parent.status.space) throw refusal("space", `${parent.name} is in the VRF ${parent.status.space}.`);
   if (cidr && values.prefixLength && !cidr.endsWith(`/${values.prefixLength}`))
-    throw refusal("prefixLength", "The CIDR has another size. Choose that size, or empty the CIDR.");
+    throw refusal("prefixLength", "The network has another size. Choose that size, or empty the field Network.");
   const length = cidr ? undefined : Number(values.prefixLength);
   return { parent, body: { parent: parent.name, cidr, prefixLength: length }, flags: { parent: parent.name, cidr, length } };
 }
@@ -108,6 +119,7 @@ export function readPlacement(tenant, values) {
 export function placementRemedy(tenant, { code, held, pool }, form, addAround) {
   const { name = "", cidr = "", parent: parentName = "", holds } = form.values();
   const parent = pools.byName.get(parentName);
+  if (parent && code === "family_mismatch") return familyRemedy(tenant, form, parent);
   const isReserved = code === "pool_exhausted" ? parent?.usableOnly : UNUSABLE.includes(held?.reservedAs ?? "");
   if (parent && isReserved)
     return [
@@ -132,6 +144,37 @@ export function placementRemedy(tenant, { code, held, pool }, form, addAround) {
       button("Use another VRF", separate),
       h("small", {}, "A separate network, such as another customer's, needs its own VRF."),
     ],
+  ];
+}
+
+/**
+ * A pool has one address family. A network of the other family goes into the pool that contains its addresses, or to the top
+ * level. The label `site` ties the network to the site, and at the top level it also gets the site's VLAN domain.
+ * @param {string} tenant
+ * @param {Form} form
+ * @param {Pool} site
+ * @returns {Content}
+ */
+function familyRemedy(tenant, form, site) {
+  const { cidr = "", labels = "", holds } = form.values();
+  const { space, family, vlanDomain, vlanRanges = [] } = site.status;
+  const around = descendants().findLast((it) => it.status.space === space && isSite(it) && isAround(it, ip.parse(cidr)));
+  const kind = `${family === "IPv4" ? "IPv6" : "IPv4"} ${holds === "subnets" ? "site" : "subnet"}`;
+  if (!hasRole("operator", tenant, around?.name)) return h("small", {}, `An operator of the whole tenant can add an ${kind}.`);
+  const name = isSite(site) ? site.name : siteOf(site);
+  const domain = around?.status.vlanDomain ? undefined : vlanDomain;
+  function place() {
+    const others = lines(labels).filter((line) => !/^site\s*=/.test(line));
+    if (name) form.enter("labels", [...others, `site=${name}`].join("\n"));
+    if (domain && vlanRanges.length > 0) form.enter("vlanRanges", vlanRanges.join());
+    if (domain) form.enter("vlanDomain", domain);
+    if (!around && space !== "default") form.enter("space", space);
+    form.enter("parent", around?.name ?? "");
+  }
+  const effects = [name && `is listed with ${name} through the label site=${name}`, domain && "shares its VLANs"].filter(Boolean);
+  return [
+    button(around ? `Add it inside ${around.name}` : `Add it next to ${site.name}, as an ${kind}`, place),
+    effects.length > 0 && h("small", {}, `The ${kind} ${effects.join(", and ")}.`),
   ];
 }
 

@@ -6,8 +6,10 @@
 import { h } from "../lib/dom.js";
 import { plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
+import { capitalized, poolNoun, reworded } from "../lib/vocabulary.js";
 import { drawPreview } from "../map/preview.js";
 import { tenantPath } from "../state/api.js";
+import { poolOf } from "../state/dual-stack.js";
 import { parentOf, pools } from "../state/pools.js";
 import { go, href, poolHref } from "../state/route.js";
 import { toast } from "../widgets/parts.js";
@@ -36,11 +38,20 @@ export function resizePool(tenant, pool) {
   const value = pool.status.allocatedCIDRs.join("\n");
   openPlanDialog(tenant, pool, {
     verb: "Resize",
-    introduction: `Claims keep their blocks.${pool.parent ? " New addresses come from the parent pool." : ""}`,
-    fields: [{ name: "cidrs", label: "CIDRs", type: "lines", required: true, value, hint: "All CIDRs that the pool is to have" }],
+    introduction: `Hosts keep their addresses.${pool.parent ? " New addresses come from the site around it." : ""}`,
+    fields: [
+      {
+        name: "cidrs",
+        label: "Networks",
+        type: "lines",
+        required: true,
+        value,
+        hint: `All networks that ${pool.name} is to have`,
+      },
+    ],
     request: ({ cidrs }) => ({ body: { cidrs: lines(cidrs) }, flags: { to: lines(cidrs) } }),
     done: () => {
-      toast(`Resized pool ${pool.name}.`);
+      toast(`Resized ${pool.name}.`);
       go(poolHref(pool.name));
     },
   });
@@ -58,7 +69,7 @@ export function splitPool(tenant, pool) {
   const parent = parentOf(pool);
   openPlanDialog(tenant, pool, {
     verb: "Split",
-    introduction: `The parts replace the pool. Requests that name ${pool.name} keep working.`,
+    introduction: `The parts replace ${pool.name}. Requests that name it keep working.`,
     fields: [
       { name: "prefixLength", label: "Size of each part", options },
       { name: "names", label: "Names", type: "lines", placeholder: `one per line; default ${pool.name}-1, ${pool.name}-2, …` },
@@ -72,7 +83,7 @@ export function splitPool(tenant, pool) {
       };
     },
     done: () => {
-      toast(`Split pool ${pool.name}.`);
+      toast(`Split ${pool.name}.`);
       go(parent ? poolHref(parent.name) : href({}));
     },
   });
@@ -89,15 +100,24 @@ export function mergePools(tenant, pool) {
   const hint = siblings.length > 0 ? `Such as ${siblings.slice(0, 5).join(", ")}` : undefined;
   openPlanDialog(tenant, pool, {
     verb: "Merge",
-    introduction: `${pool.name} absorbs other pools of the same parent, and its settings win. Their names keep working.`,
-    fields: [{ name: "pools", label: "Pools to absorb", type: "lines", required: true, placeholder: "one per line", hint }],
+    introduction: `${pool.name} absorbs other ${poolNoun(pool)}s next to it, and its settings win. Their names keep working.`,
+    fields: [
+      {
+        name: "pools",
+        label: `${capitalized(poolNoun(pool))}s to absorb`,
+        type: "lines",
+        required: true,
+        placeholder: "one per line",
+        hint,
+      },
+    ],
     request: (values) => {
       const others = lines(values.pools);
       if (others.length === 0) throw refusal("pools", "This field is required.");
       return { body: { pools: others }, words: others, flags: {} };
     },
     done: () => {
-      toast(`Merged into pool ${pool.name}.`);
+      toast(`Merged into ${pool.name}.`);
       go(poolHref(pool.name));
     },
   });
@@ -128,8 +148,8 @@ function openPlanDialog(tenant, { name }, { verb, introduction, fields, request,
 /** @param {PlanChange} change */
 function summary({ after, holdersTotal }) {
   if (after.length === 0) return "Nothing changes.";
-  if (holdersTotal === 0) return "No holder's mask, gateway or routes change.";
-  return `The network configuration changes for ${plural(holdersTotal, "holder")}. All keep their addresses.`;
+  if (holdersTotal === 0) return "No host's mask, gateway or routes change.";
+  return `The network configuration changes for ${plural(holdersTotal, "host")}. All keep their addresses.`;
 }
 
 /** @param {PlanChange} change */
@@ -161,7 +181,10 @@ function details(change) {
     { class: "plan" },
     list("Settings that differ", settings),
     drawPreview(change),
-    list("Holders", rows),
-    list("Access", access),
+    list("Hosts", rows),
+    list(
+      "Access",
+      access.map((sentence) => reworded(sentence, poolOf)),
+    ),
   );
 }

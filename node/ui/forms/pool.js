@@ -1,16 +1,20 @@
-// Forms that edit, drain and delete pools, and create tenants.
+// Forms that edit, rename, drain and delete pools, and create tenants.
 
 /** @import {Pool} from "../types.js" */
 /** @import {Field} from "./form.js" */
 
+import { h } from "../lib/dom.js";
+import { isSite } from "../lib/pool-defaults.js";
+import { poolNoun } from "../lib/vocabulary.js";
 import { tenantPath } from "../state/api.js";
-import { parentOf } from "../state/pools.js";
-import { go, href, poolHref } from "../state/route.js";
+import { parentOf, poolsAt, siteOf } from "../state/pools.js";
+import { currentRoute, go, href, poolHref } from "../state/route.js";
 import { loadTenants, mayReshape } from "../state/session.js";
 import { toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
 import { lines, NAME } from "./fields.js";
 import { openDialog, refusal } from "./form.js";
+import { freePoolName, nameRemedy } from "./names.js";
 import { poolEdit, poolFields, showInherited } from "./pool-fields.js";
 import { NOTE } from "./settings.js";
 import { domainDetails, vlanRemedy } from "./vlan.js";
@@ -18,7 +22,7 @@ import { domainDetails, vlanRemedy } from "./vlan.js";
 /** @type {Field} */
 const CIDRS = {
   name: "cidrs",
-  label: "CIDRs",
+  label: "Networks",
   type: "lines",
   required: true,
   placeholder: "10.0.0.0/16, one per line",
@@ -32,7 +36,7 @@ const CIDRS = {
 export function editPool(tenant, pool) {
   const { name, status } = pool;
   const cidrsField = pool.parent || !mayReshape(tenant, pool) ? [] : [{ ...CIDRS, value: status.allocatedCIDRs.join("\n") }];
-  openDialog(`Edit ${name}`, "Existing claims keep their blocks.", {
+  openDialog(`Edit ${name}`, "Existing hosts keep their addresses.", {
     fields: [...cidrsField, ...poolFields(tenant, pool)],
     submit: "Save",
     adapt: (form) => showInherited(form, pool, parentOf(pool)),
@@ -68,14 +72,51 @@ export function editPool(tenant, pool) {
 }
 
 /**
+ * @param {string} tenant
+ * @param {Pool} pool
+ */
+export function renamePool(tenant, pool) {
+  const { name, status } = pool;
+  const place = { site: siteOf(pool), family: status.family };
+  let newName = "";
+  openDialog(`Rename ${name}`, `The ${poolNoun(pool)} keeps its addresses, settings and ${isSite(pool) ? "subnets" : "hosts"}.`, {
+    fields: [{ ...NAME, label: "New name" }],
+    submit: "Rename",
+    request(values) {
+      newName = values.name ?? "";
+      if (!newName || newName === name) throw refusal("name", "Enter a name other than the current one.");
+      const command = ipamctl(tenant, ["pool", "rename", name, newName]);
+      return { method: "POST", path: tenantPath(tenant, "pools", name, "rename"), body: { name: newName }, command };
+    },
+    remedy: (problem, form) => nameRemedy(problem, form, (typed) => (typed === name ? "" : freePoolName(typed, place))),
+    preview: () => [
+      `${name} becomes `,
+      h("strong", {}, newName),
+      ". The old name keeps working in links and scripts, so no other site or subnet can take it.",
+    ],
+    async warn() {
+      const labeled = poolsAt(name).filter((other) => other.name !== name);
+      const names = labeled.slice(0, 5).map((other) => other.name);
+      return labeled.length > 0
+        ? `Afterwards, change the label site=${name} of ${names.join(", ")}${labeled[5] ? " and others" : ""}.`
+        : "";
+    },
+    done(_, warning) {
+      toast(`Renamed ${name} to ${newName}. ${warning}`);
+      go(poolHref(newName, currentRoute().params));
+    },
+  });
+}
+
+/**
  * Starts or ends draining a pool.
  * @param {string} tenant
  * @param {Pool} pool
  */
 export function toggleDrain(tenant, { name, drain }) {
   const introduction = drain
-    ? "The pool will allocate new blocks again."
-    : "The pool will refuse new claims. Existing claims keep their blocks.";
+    ? `New hosts and subnets can be added to ${name} again.`
+    : `Nothing new can be added to ${name}. Existing hosts keep their addresses.`;
   openDialog(drain ? `Stop draining ${name}?` : `Drain ${name}?`, introduction, {
     fields: [],
     submit: drain ? "Stop draining" : "Drain",
@@ -85,7 +126,7 @@ export function toggleDrain(tenant, { name, drain }) {
       body: { drain: !drain },
       command: ipamctl(tenant, ["pool", "drain", name], { end: drain }),
     }),
-    done: () => toast(drain ? `Pool ${name} allocates again.` : `Pool ${name} is draining.`),
+    done: () => toast(drain ? `${name} has stopped draining.` : `${name} is draining.`),
   });
 }
 
@@ -95,10 +136,10 @@ export function toggleDrain(tenant, { name, drain }) {
  */
 export function deletePool(tenant, pool) {
   const { name, status } = pool;
-  const parent = parentOf(pool);
-  openDialog(`Delete ${name}?`, "Only a pool without claims, subnets and DHCP ranges can be deleted.", {
+  const [parent, noun] = [parentOf(pool), poolNoun(pool)];
+  openDialog(`Delete ${name}?`, `Only a ${noun} without hosts, subnets and DHCP ranges can be deleted.`, {
     fields: [],
-    submit: "Delete pool",
+    submit: `Delete ${noun}`,
     danger: true,
     request: () => ({
       method: "DELETE",
@@ -106,9 +147,9 @@ export function deletePool(tenant, pool) {
       headers: { "If-Revision": String(status.revision) },
       command: ipamctl(tenant, ["pool", "delete", name], { "if-revision": status.revision, yes: true }),
     }),
-    preview: () => "The pool is empty. Deleting it cannot be undone.",
+    preview: () => `The ${noun} is empty. Deleting it cannot be undone.`,
     done: () => {
-      toast(`Deleted pool ${name}.`);
+      toast(`Deleted ${name}.`);
       go(parent ? poolHref(parent.name) : href({}));
     },
   });

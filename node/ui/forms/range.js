@@ -22,7 +22,7 @@ import { EDITOR } from "./settings.js";
 const NOUNS = { dhcpRanges: "DHCP range", exclude: "exclusion" };
 const PURPOSES = {
   dhcpRanges: "A DHCP server leases these addresses, so ipamd gives them to nobody.",
-  exclude: "ipamd never allocates these addresses.",
+  exclude: "ipamd gives these addresses to no host by itself.",
 };
 
 /** @type {Field} */
@@ -96,14 +96,14 @@ function rangeSpec(tenant, pool, list, initial, old) {
       const text = rangeText(range);
       const isKnown = (/** @type {PoolRange} */ it) =>
         it.list === list && it.addresses !== old?.addresses && rangeText(it.range) === text;
-      if (poolRanges(pool).some(isKnown)) throw refusal(list, `The pool already has this ${NOUNS[list]}.`);
+      if (poolRanges(pool).some(isKnown)) throw refusal(list, `${pool.name} already has this ${NOUNS[list]}.`);
       return replaceEntry(tenant, pool, list, values, old, { addresses: text, reason: values.reason || undefined });
     },
     preview: () => [h("strong", { class: "address" }, rangeText(range)), ` has ${plural(rangeSize(range), "address")}.`],
     /** @param {Pool} after */
     async warn(after) {
       const held = after.status.outOfPolicy - pool.status.outOfPolicy;
-      const claims = held > 0 && `The range contains ${plural(held, "claim")}. Existing claims keep their addresses.`;
+      const claims = held > 0 && `The range contains ${plural(held, "host")}. Existing hosts keep their addresses.`;
       return [claims, stillReserved(pool, after)].filter(Boolean).join(" ");
     },
     /** @type {(after: Pool, warning: string) => void} */
@@ -146,7 +146,7 @@ function typedRange({ status }, values, list) {
  * @param {PoolRange} old
  */
 export function removeRange(tenant, pool, list, old) {
-  const introduction = list === "exclude" ? "ipamd can then allocate these addresses." : "Clients may still have leases in it.";
+  const introduction = list === "exclude" ? "New hosts can then get these addresses." : "Clients may still have leases in it.";
   openDialog(`Remove the ${NOUNS[list]} ${rangeText(old.range)}?`, introduction, {
     fields: list === "exclude" ? [] : [LEASE],
     submit: "Remove",
@@ -161,8 +161,9 @@ export function removeRange(tenant, pool, list, old) {
  * @param {string} tenant
  * @param {Pool} pool
  * @param {PoolRange} former
+ * @param {() => void} [onFreed]
  */
-export function freeFormer(tenant, { name, status }, { range, was = "" }) {
+export function freeFormer(tenant, { name, status }, { range, was = "" }, onFreed) {
   const reclaim = [rangeText(range)];
   openDialog(`Free ${reclaim} now?`, `It is reserved as a ${formerUse(was)}.`, {
     fields: [],
@@ -176,7 +177,10 @@ export function freeFormer(tenant, { name, status }, { range, was = "" }) {
       command: ipamctl(tenant, ["pool", "edit", name], { reclaim }),
     }),
     preview: () => "Make sure that no host uses it any more.",
-    done: () => toast(`Freed ${reclaim}.`),
+    done() {
+      toast(`Freed ${reclaim}.`);
+      onFreed?.();
+    },
   });
 }
 

@@ -17,8 +17,10 @@ import { ipamctl } from "./command.js";
 import { poolOption } from "./fields.js";
 import { inSequence, openDialog, refusal } from "./form.js";
 import { othersField, repeatedLabelsWarning } from "./host.js";
+import { nameRemedy } from "./names.js";
+import { takeOutRemedy } from "./take-out.js";
 
-const MANIFESTS = "Update any manifest or playbook that names this claim.";
+const MANIFESTS = "Update any manifest or playbook that names it.";
 
 /**
  * @param {string} tenant
@@ -38,9 +40,10 @@ export function renameClaim(tenant, claim, others) {
   });
   const { dnsName } = splitLabels(labels);
   const kept = `${ip.short(allocatedCIDR)}${dnsName ? ` and the DNS name ${dnsName}` : ""}`;
-  openDialog(`Rename ${name}`, `The claim keeps ${kept}. ${MANIFESTS}`, {
-    fields: [{ name: "name", label: "New name", required: true }, ...othersField(namesakes, "Also rename the claim of", "true")],
+  openDialog(`Rename ${name}`, `${name} keeps ${kept}. ${MANIFESTS}`, {
+    fields: [{ name: "name", label: "New name", required: true }, ...othersField(namesakes, "Also rename it at", "true")],
     submit: "Rename",
+    remedy: nameRemedy,
     request: (values) => {
       if (!values.name || values.name === name) throw refusal("name", "Enter a name other than the current one.");
       const host = hostName(values.name);
@@ -74,12 +77,13 @@ export function moveClaim(tenant, claim) {
       { name: "cidr", label, placeholder: `now ${ip.short(allocatedCIDR)}`, codes: ["address_taken"] },
       {
         name: "pool",
-        label: length === bits ? "New subnet" : "New pool",
+        label: length === bits ? "New subnet" : "New site or subnet",
         options: [["", "Choose by address"], ...options],
         codes: ["pool_exhausted"],
       },
     ],
     submit: "Move",
+    remedy: (problem, form) => takeOutRemedy(tenant, problem, form, `move ${name}`),
     request: (values) => {
       const target = { pool: values.pool || undefined, cidr: values.cidr || undefined };
       hasTarget = Boolean(target.pool || target.cidr);
@@ -93,8 +97,8 @@ export function moveClaim(tenant, claim) {
     },
     preview: (/** @type {Claim} */ { status }) => {
       if (!hasTarget) return undefined;
-      if (status.generation === generation) throw refusal("cidr", `${name} is already there. Enter another address or pool.`);
-      const pool = typeof status.pool === "string" && ` in pool ${status.pool}`;
+      if (status.generation === generation) throw refusal("cidr", `${name} is already there. Enter another address or subnet.`);
+      const pool = typeof status.pool === "string" && ` in ${status.pool}`;
       const gateway = status.gateway && `, with gateway ${status.gateway}`;
       return [`${name} gets `, h("strong", { class: "address" }, ip.short(status.allocatedCIDR)), pool, gateway, "."];
     },
@@ -116,7 +120,7 @@ export function moveClaim(tenant, claim) {
 function oldBlockNotice({ graceSeconds, reclaimPolicy, status }) {
   const pool = typeof status.pool === "string" ? pools.byName.get(status.pool) : undefined;
   const grace = (reclaimPolicy ?? pool?.reclaimPolicy) !== "Retain" && (graceSeconds || pool?.graceSeconds);
-  const retained = pool ? "until an operator frees it, or a retention limit ends" : "for as long as its pool's settings say";
+  const retained = pool ? "until an operator frees it, or a retention limit ends" : "for as long as its subnet's settings say";
   const period = grace && pool ? `for a grace period of ${duration(grace)}` : retained;
   return `The host uses ${ip.short(status.allocatedCIDR)} until you reconfigure it, so nobody else gets it ${period}.`;
 }

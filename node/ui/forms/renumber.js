@@ -1,12 +1,13 @@
 // Moves several hosts to another subnet. Each gets exactly the address that the preview showed, or is refused.
 
+/** @import {ApiError} from "../state/api.js" */
 /** @import {Claim, Pool, Problem} from "../types.js" */
 /** @import {Plan, Selected, Target} from "./bulk.js" */
 
 import { h } from "../lib/dom.js";
 import { plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
-import { ApiError, decode, open, tenantPath } from "../state/api.js";
+import { decode, open, refused, tenantPath } from "../state/api.js";
 import { descendants, isOnlyDivided, pools } from "../state/pools.js";
 import { hasRole } from "../state/session.js";
 import { change } from "../widgets/values.js";
@@ -117,7 +118,7 @@ async function nextFree(tenant, pool, claims) {
   arriving.forEach((claim, index) => {
     /** @type {{body?: Claim, problem: Problem}} */
     const { body, problem } = results[index];
-    blocks.set(claim, body?.status.allocatedCIDR ?? new ApiError(problem));
+    blocks.set(claim, body?.status.allocatedCIDR ?? refused(problem));
   });
   return blocks;
 }
@@ -129,7 +130,8 @@ async function nextFree(tenant, pool, claims) {
  */
 function sameHostParts(pool, claims) {
   const [subnet = "", ...further] = new Set(pool.status.cidrs.map((it) => it.subnet));
-  if (further.length > 0) throw refusal("", `${pool.name} has several CIDRs. Use the next free addresses, or enter the first.`);
+  if (further.length > 0)
+    throw refusal("", `${pool.name} has several networks. Use the next free addresses, or enter the first.`);
   /** @type {Blocks} */
   const blocks = new Map();
   /** @type {{name: string, block: ip.Prefix}[]} */

@@ -8,6 +8,7 @@
 import { byId, h, patch } from "../lib/dom.js";
 import { count, plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
+import { commonNoun } from "../lib/vocabulary.js";
 import { list, problemOf, tenantPath } from "../state/api.js";
 import { hasRole } from "../state/session.js";
 import { button, checkbox } from "../widgets/parts.js";
@@ -46,10 +47,9 @@ export function restoreButton(tenant, claim, releasedAt) {
  * Shows Undo above every page, until it is dismissed or used, or the next release replaces it.
  * @param {string} tenant
  * @param {Target[]} claims
- * @param {string} [noun]
  * @returns {() => void} Opens the preview.
  */
-export function offerUndo(tenant, claims, noun = "claim") {
+export function offerUndo(tenant, claims) {
   const dismiss = () => {
     if (byId("undo").contains(document.activeElement)) byId("main").focus();
     patch(byId("undo"));
@@ -58,7 +58,7 @@ export function offerUndo(tenant, claims, noun = "claim") {
     restoreClaims(tenant, claims, (settled) => {
       if (settled.filter(({ state }) => state !== "refused").length === claims.length) dismiss();
     });
-  const what = claims.length === 1 ? claims[0]?.name : plural(claims.length, noun);
+  const what = claims.length === 1 ? claims[0]?.name : plural(claims.length, commonNoun(claims));
   const buttons = [button("Undo…", undo), button("Dismiss", dismiss, "quiet")];
   patch(byId("undo"), h("span", {}, `You released ${what} in ${tenant}.`), buttons);
   return undo;
@@ -83,7 +83,7 @@ async function restoreClaim(tenant, claim, releasedAt) {
     dialog.close();
     restoreClaims(tenant, all, () => {});
   });
-  const others = `${page.nextPageToken ? "at least " : ""}${plural(all.length - 1, "other claim")}`;
+  const others = `${page.nextPageToken ? "at least " : ""}${plural(all.length - 1, `other ${commonNoun(all)}`)}`;
   fields?.append(h("p", {}, `The same release ended ${others}. `, widen));
 }
 
@@ -94,6 +94,7 @@ async function restoreClaim(tenant, claim, releasedAt) {
  */
 export function restoreClaims(tenant, claims, onSettled) {
   const fields = h("div", { hidden: true }, checkbox("No DHCP client has leased these addresses", {}));
+  const noun = commonNoun(claims);
   const inDhcpRange = () => (fields.querySelector(":checked") ? true : undefined);
   /** @type {Map<Target, Claim>} What the node would restore. A block in its grace period does not come with labels. */
   const answers = new Map();
@@ -113,7 +114,7 @@ export function restoreClaims(tenant, claims, onSettled) {
       // Both would pass their dry runs, and then race.
       const isRival = (/** @type {Target} */ other) => other.name === name || (other.cidr === cidr && other.space === space);
       if (claims.some((other) => other.generation > generation && isRival(other))) {
-        throw refusal("", "A later claim with the same name or block is also selected.");
+        throw refusal("", `A later ${noun} with the same name or address is also selected.`);
       }
       const [path, body] = [tenantPath(tenant, "claims", name, "restore"), { generation, inDhcpRange: inDhcpRange() }];
       try {
@@ -124,11 +125,11 @@ export function restoreClaims(tenant, claims, onSettled) {
       }
     },
   };
-  const title = `Restore ${plural(claims.length, "claim")}`;
-  const introduction = "Each claim gets its block back, with its owner, labels and note. A block is never taken from anybody.";
+  const title = `Restore ${plural(claims.length, noun)}`;
+  const introduction = `Each ${noun} gets its address back, with its owner, labels and note. No address is taken from anybody.`;
   return openBulkDialog(
     claims,
-    { title, introduction, fields, submit: "Restore", done: "Restored", plan: () => plan },
+    { title, noun, introduction, fields, submit: "Restore", done: "Restored", plan: () => plan },
     onSettled,
   );
 }

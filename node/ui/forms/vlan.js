@@ -176,7 +176,7 @@ export function domainDetails(before, after) {
       "These values are not VLAN IDs, and will reserve none:",
       invalid.map(({ name, status }) => `${name}: "${status.invalidVlan}"`),
     ),
-    pools.truncated && h("p", { class: "callout warning" }, "The tenant has too many pools to check them all."),
+    pools.truncated && h("p", { class: "callout warning" }, "The tenant has too many subnets to check them all."),
   ];
   return warnings.some(Boolean) ? warnings : h("p", { class: "callout good" }, `This adds no duplicate VLAN to ${domain}.`);
 }

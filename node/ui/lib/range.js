@@ -83,6 +83,36 @@ export function covers(outer, inner) {
 }
 
 /**
+ * The parts of a range before and after a range inside it.
+ * @param {Range} outer
+ * @param {Range} inner
+ * @returns {Range[]}
+ */
+export function without(outer, inner) {
+  return [
+    { ...outer, last: inner.first - 1n },
+    { ...outer, first: inner.last + 1n },
+  ].filter(({ first, last }) => first <= last);
+}
+
+/**
+ * The ranges that a pool's `reservations` cover at the ends of each of its CIDRs.
+ * @param {Pool} pool
+ * @returns {{end: "leading" | "trailing", range: Range}[]}
+ */
+export function endRanges({ reservations = {}, status }) {
+  return status.allocatedCIDRs.map(ip.prefix).flatMap((block) => {
+    const whole = between(block);
+    const unit = ip.size({ ...block, length: reservations.unitPrefixLength ?? block.bits });
+    return /** @type {const} */ (["leading", "trailing"]).flatMap((end) => {
+      const size = BigInt(reservations[end] ?? 0) * unit;
+      const range = end === "leading" ? { ...whole, last: whole.first + size - 1n } : { ...whole, first: whole.last - size + 1n };
+      return size > 0n ? [{ end, range: covers(whole, range) ? range : whole }] : [];
+    });
+  });
+}
+
+/**
  * A pool's `exclude`, with every entry as an object.
  * @param {Pool} [pool]
  */

@@ -7,7 +7,7 @@ const KINDS = {
   NetworkAddress: "network address",
   BroadcastAddress: "broadcast address",
   AnycastAddress: "subnet-router anycast address",
-  EndReservation: "reserved at the pool's end",
+  EndReservation: "reserved at an end of the subnet",
   DhcpRange: "DHCP range",
   FormerDhcpRange: "former DHCP range",
 };

@@ -164,14 +164,14 @@ export function describeCell(cell) {
   const used = `${cell.approximate ? "about " : ""}${percent(shareOf(cell))} used (${plural(cell.used, "address")})`;
   const state = {
     Free: "free",
-    Allocated: `allocated to ${holder}`,
+    Allocated: `assigned to ${holder}`,
     InUse: `in use by ${holder}`,
     Released: `in grace period for ${holder}`,
     Reserved: ["reserved", reservedFor(cell) ?? holder].filter(Boolean).join(": "),
-    Child: "a pool of another tenant",
+    Child: "a subnet of another tenant",
     Mixed: cell.used === "0" ? "contains empty subnets" : used,
   }[cell.state];
-  return `${ip.short(cell.cidr)} · ${state} · pool ${cell.pool}`;
+  return `${ip.short(cell.cidr)} · ${state} · in ${cell.pool}`;
 }
 
 /**

@@ -11,7 +11,7 @@ import { sequence } from "../lib/tasks.js";
 import { get, problemOf, tenantPath } from "../state/api.js";
 import { parentOf } from "../state/pools.js";
 import { currentRoute, go, poolHref, replace } from "../state/route.js";
-import { focusInspector, inspect, isClaiming } from "../widgets/inspector.js";
+import { focusInspector, inspect, isOfferingFreeBlock } from "../widgets/inspector.js";
 import { toast } from "../widgets/parts.js";
 import { addButtons } from "../widgets/reserved.js";
 import { COLUMNS, cellLength, viewOf, zoomLength, zoomPath } from "./geometry.js";
@@ -75,7 +75,7 @@ export function createMap(tenant) {
   const begin = sequence();
   /** @type {{pool: Pool, grids: Grid[]} & ReturnType<typeof resolve>} */
   let shown;
-  /** @type {string | undefined} The cell that Enter is selecting. If it is free, its form takes over the focus. */
+  /** @type {string | undefined} The cell that Enter is selecting. If it is free, the panel takes over the focus. */
   let entered;
   /** @type {ip.Prefix | undefined} The cell that the selection is extended from. */
   let origin;
@@ -108,7 +108,7 @@ export function createMap(tenant) {
     await Promise.all([loading, inspect(tenant, pool, wanted.selected, wanted.range)]);
     if (isLatest() && entered && entered === params.select) {
       entered = undefined;
-      if (isClaiming()) focusInspector();
+      if (isOfferingFreeBlock()) focusInspector();
     }
     // On a phone, the panel of a new selection would otherwise cover it.
     const selection = canvas.querySelector(".selection");
@@ -132,7 +132,7 @@ export function createMap(tenant) {
         isStacked && h("h2", { class: "address" }, grid.cidr),
         drawGrid(grid, drag?.range ?? selectedRange(), cursor),
       ]),
-      others.length > 0 && h("p", { class: "more-cidrs" }, "More CIDRs of this pool:", others.map(link)),
+      others.length > 0 && h("p", { class: "more-cidrs" }, "More networks:", others.map(link)),
     );
     patch(tools, addButtons(tenant, pool));
     patch(legend, drawLegend(grids));
@@ -353,7 +353,7 @@ function drawLegend(grids) {
       h("span", {}, `One cell is ${[...units].join(" or ")}`),
       item("free", "free"),
       hasShares && item("scale", "partly used"),
-      item("allocated", "allocated"),
+      item("allocated", "assigned"),
       item("grace", "in grace period"),
       item("reserved", "reserved"),
       grids.some(({ items }) => items.some((cell) => cell.reserved_as === "DhcpRange")) && item("reserved dhcp", "DHCP range"),

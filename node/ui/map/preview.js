@@ -38,7 +38,7 @@ export function drawPreview({ before, after, holders }) {
         ),
       ),
     );
-  const legend = marks.length > 0 && h("small", {}, "Colored cells have holders whose network configuration changes.");
+  const legend = marks.length > 0 && h("small", {}, "Colored cells have hosts whose network configuration changes.");
   return h("div", { class: "plan-maps" }, map("Before", old), map("After", next), legend);
 }
 

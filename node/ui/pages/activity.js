@@ -69,7 +69,7 @@ export function activityPage({ tenant }, signal) {
     patch(
       body,
       rows.length > 0
-        ? table("Activity", ["Change", "Pool", who, "Time"], rows)
+        ? table("Activity", ["Change", "Site or subnet", who, "Time"], rows)
         : notice(isOlder ? "No older changes are kept" : "No recent changes"),
       h(
         "div",
@@ -77,7 +77,7 @@ export function activityPage({ tenant }, signal) {
         h(
           "span",
           { class: "muted" },
-          !hasRole("viewer") && "Your role shows who claimed, edited and released. The rest is in the cluster's audit log.",
+          !hasRole("viewer") && "Your role shows who added, edited and released hosts. The rest is in the cluster's audit log.",
         ),
         isOlder && h("a", { class: "button", href: hrefWith({ before: undefined }) }, "Newest"),
         last && h("a", { class: "button", href: hrefWith({ before: `${last.revision}.${last.ordinal}` }) }, "Older"),

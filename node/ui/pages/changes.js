@@ -10,13 +10,13 @@ import * as ip from "../lib/ip.js";
 import { list, tenantPath } from "../state/api.js";
 import { actorName } from "../state/session.js";
 import { fixedColumns, pagedTable } from "../widgets/paged-table.js";
-import { changedFields, fieldTexts, historyReach, inWords } from "../widgets/values.js";
+import { changedFields, changeName, fieldTexts, historyReach } from "../widgets/values.js";
 
 /** @param {Route} route */
 export function changesPage({ tenant, page, name }) {
   const kind = page === "pool-log" ? "pool" : "claim";
   const log = changesTable(tenant, kind, name);
-  const title = `Change log of ${kind} ${name}`;
+  const title = `Change log of ${name}`;
   const element = h("div", {}, h("div", { class: "page-head" }, h("h1", {}, title)), log.element);
   return { title, element, update: (/** @type {Route} */ { params }) => log.update(params) };
 }
@@ -37,7 +37,7 @@ export function changesTable(tenant, kind, name) {
       return { ...page, note: historyReach(page) };
     },
     draw: fixedColumns("Change log", {
-      Change: (row) => [h("strong", {}, inWords(row.type)), h("small", {}, row.name, row.cidr && ` · ${ip.short(row.cidr)}`)],
+      Change: (row) => [h("strong", {}, changeName(row.type)), h("small", {}, row.name, row.cidr && ` · ${ip.short(row.cidr)}`)],
       Values: changedFields,
       By: (row) => (row.actor ? actorName(row.actor) : row.source),
       Time: (row) => h("time", { datetime: row.at, title: row.at }, exactTime(row.at)),

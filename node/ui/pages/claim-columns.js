@@ -1,4 +1,4 @@
-// The columns of a pool's Claims tab, and the menu that chooses them. The choice is the URL's `columns`. A URL without
+// The columns of a pool's Addresses tab, and the menu that chooses them. The choice is the URL's `columns`. A URL without
 // it gets the last choice that was made in this browser for the tenant.
 
 /** @import {Content} from "../lib/dom.js" */
@@ -107,7 +107,7 @@ export function claimColumns(tenant, pool) {
         ids.map((id) => ({ id, heading: column(id).heading, checked: chosen.includes(id) })),
         (id, isShown) => choose(isShown ? [...chosen, id] : chosen.filter((one) => one !== id)),
       );
-      return [{ heading: "Block", cell: block }, ...chosen.map(column)];
+      return [{ heading: "Address", cell: block }, ...chosen.map(column)];
     },
     /** The CSV columns for the labels that have a column of their own. */
     csv() {

@@ -1,4 +1,4 @@
-// Reads the rows of a pool's Claims tab. They are allocations rather than claims, since those are indexed by pool and
+// Reads the rows of a pool's Addresses tab. They are allocations rather than claims, since those are indexed by pool and
 // come in address order. Notes and labels are added from the claims.
 
 /** @import {PoolRange} from "../lib/range.js" */

@@ -13,7 +13,7 @@ import { button, checkbox } from "../widgets/parts.js";
  * @param {() => void} redraw Draws the table again.
  */
 export function historySelection(tenant, redraw) {
-  const bar = h("div", { class: "selection-bar", role: "group", "aria-label": "Selected claims" });
+  const bar = h("div", { class: "selection-bar", role: "group", "aria-label": "Selected rows" });
   /** @type {Map<number, Target>} By generation, since a name can be released many times. */
   const selected = new Map();
   const clear = () => deselect([...selected.values()]);
@@ -49,7 +49,7 @@ export function historySelection(tenant, redraw) {
     const shown = claims.filter((claim) => claim !== undefined);
     const actions = h("div", { class: "actions" }, button("Restore selected…", restore, "primary"));
     bar.hidden = shown.length === 0 && selected.size === 0;
-    if (selected.size === 0) patch(bar, h("span", { class: "muted" }, "Select released claims to restore them together."));
+    if (selected.size === 0) patch(bar, h("span", { class: "muted" }, "Select released hosts to restore them together."));
     else patch(bar, h("strong", {}, `${count(selected.size)} selected`), button("Clear", clear, "quiet"), actions);
     return { head: box("this page", shown), cells: claims.map((claim) => claim && box(claim.name, [claim])) };
   }

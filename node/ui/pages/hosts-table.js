@@ -11,12 +11,15 @@ import { h, patch } from "../lib/dom.js";
 import { pairs } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
 import { isSite } from "../lib/pool-defaults.js";
+import { sequence } from "../lib/tasks.js";
+import { claimNoun } from "../lib/vocabulary.js";
 import { HOST_LABELS, readHosts, vlanOfHost } from "../state/hosts.js";
 import { descendants, pools, poolsAt } from "../state/pools.js";
 import { currentRoute } from "../state/route.js";
 import { hasRole } from "../state/session.js";
 import { NOTE, textColumn } from "../widgets/chosen-columns.js";
 import { blockLink, button, poolLink } from "../widgets/parts.js";
+import { progress } from "../widgets/progress.js";
 import { sortedTable } from "../widgets/sorted-table.js";
 import { claimActions } from "./claim-actions.js";
 import { snapshotOf } from "./claim-rows.js";
@@ -31,7 +34,10 @@ const COLUMNS = [
   {
     id: "address",
     heading: "Address",
-    cell: ({ status }) => blockLink(status.pool, status.allocatedCIDR),
+    cell({ status, purpose }) {
+      const noun = claimNoun(status.allocatedCIDR, purpose);
+      return [blockLink(status.pool, status.allocatedCIDR), noun !== "host" && h("small", {}, noun)];
+    },
     key: (host) => ip.rank(host.block),
   },
   textColumn("name", "Name", (host) => host.name, "word"),
@@ -59,8 +65,11 @@ const snapshots = new WeakMap();
 export function hostsTable(tenant, site) {
   const scope = siteScope(tenant, site);
   const staleness = h("div", { class: "stale" });
+  const loading = h("div");
+  const begin = sequence();
   /** @type {{key: string, revision: number, reading: Promise<Reading>} | undefined} */
   let cached;
+  let shown = { key: "", requests: 0 };
 
   /**
    * The hosts in some pools. Sorting and filtering do not read them again.
@@ -69,7 +78,7 @@ export function hostsTable(tenant, site) {
    */
   async function read(tops) {
     const key = tops?.map(({ name }) => name).join() ?? "*";
-    if (cached?.key !== key) cached = { key, revision: pools.revision, reading: readHosts(tenant, tops) };
+    if (cached?.key !== key) cached = { key, revision: pools.revision, reading: readWithProgress(tops, key) };
     const entry = cached;
     const wanted = pools.revision;
     const reading = await entry.reading.catch((error) => {
@@ -85,6 +94,30 @@ export function hostsTable(tenant, site) {
     return reading;
   }
 
+  /**
+   * Reads the hosts and shows the progress, except for a live update of the hosts that are on screen.
+   * @param {Pool[] | undefined} tops
+   * @param {string} key
+   */
+  async function readWithProgress(tops, key) {
+    const isLatest = begin();
+    const members = tops?.flatMap((pool) => [pool, ...descendants(pool.name)]) ?? descendants();
+    const total = members.reduce((sum, { status }) => sum + status.claims.allocated, 0);
+    const isShown = shown.key === key && shown.requests <= LIVE_REQUESTS_MAX;
+    patch(staleness);
+    try {
+      const reading = await readHosts(
+        tenant,
+        tops,
+        (done) => isLatest() && !isShown && patch(loading, progress("hosts", done, total)),
+      );
+      shown = { key, requests: reading.requests };
+      return reading;
+    } finally {
+      if (isLatest()) patch(loading);
+    }
+  }
+
   function reload() {
     cached = undefined;
     return table.update(currentRoute().params);
@@ -92,7 +125,8 @@ export function hostsTable(tenant, site) {
 
   /** @param {Params} params */
   function subnets({ site: name, vrf }) {
-    const all = name ? poolsAt(name).flatMap((pool) => [pool, ...descendants(pool.name)]) : descendants(site?.name);
+    const within = name ?? site?.name;
+    const all = within ? poolsAt(within).flatMap((pool) => [pool, ...descendants(pool.name)]) : descendants();
     const offered = all.filter((pool) => !isSite(pool) && (!vrf || pool.status.space === vrf));
     return [["", "All subnets"], ...offered.map(poolOption)];
   }
@@ -102,7 +136,7 @@ export function hostsTable(tenant, site) {
     label: "Hosts",
     placeholder: "name, IP, MAC or label=value",
     filters: [...scope.filters, { name: "subnet", label: "Subnet", options: subnets }],
-    toolbar: staleness,
+    toolbar: h("div", {}, loading, staleness),
     columns: COLUMNS,
     coveredLabels: HOST_LABELS,
     order: "address",
@@ -119,7 +153,6 @@ export function hostsTable(tenant, site) {
       actions: (selected) =>
         claimActions(tenant, {
           ...selected,
-          noun: selected.rows.some(({ cidr }) => ip.short(cidr) === cidr) ? "claim" : "host",
           onSettled(jobs) {
             // Even a long list shows the user's own changes.
             cached = undefined;

@@ -11,6 +11,7 @@ import { h, patch } from "../lib/dom.js";
 import { count, plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
 import { isSite } from "../lib/pool-defaults.js";
+import { claimsLabel } from "../lib/vocabulary.js";
 import { COLUMNS } from "../map/geometry.js";
 import { fillStyle, lookOf } from "../map/grid.js";
 import { get, tenantPath } from "../state/api.js";
@@ -61,18 +62,18 @@ export function overviewPage({ tenant }) {
           { class: "callout neutral" },
           `You are ${role} in `,
           names.map((name, index) => [index > 0 && ", ", poolLink(name)]),
-          `. In the other pools you are ${roleIn(tenant)}.`,
+          `. Elsewhere you are ${roleIn(tenant)}.`,
         ),
       ),
       stats([
         [count(status.usage.pools), status.usage.pools === 1 ? "site or subnet" : "sites and subnets"],
-        [count(status.usage.claims), status.usage.claims === 1 ? "claim" : "claims"],
-        addressesClaimed(status.usage.ipv4Addresses, "IPv4"),
-        ipv6Claimed(status.usage.ipv6Prefixes64),
+        [count(status.usage.claims), status.usage.claims === 1 ? "host or block" : "hosts and blocks"],
+        addressesInUse(status.usage.ipv4Addresses, "IPv4"),
+        ipv6InUse(status.usage.ipv6Prefixes64),
       ]),
       full.length > 0 && [
-        h("h2", { class: "eyebrow" }, "Fullest pools", nearlyFullLink()),
-        table("Fullest pools", ["Pool", "CIDR", "Full", "Free"], full),
+        h("h2", { class: "eyebrow" }, "Fullest subnets", nearlyFullLink()),
+        table("Fullest subnets", ["Subnet", "Network", "Full", "Free"], full),
       ],
       h(
         "h2",
@@ -100,8 +101,8 @@ function addButtons(tenant) {
 }
 
 /** @type {(total: number, family: string) => [string, string]} */
-function addressesClaimed(total, family) {
-  return [count(total), `${family} ${total === 1 ? "address" : "addresses"} claimed`];
+function addressesInUse(total, family) {
+  return [count(total), `${family} ${total === 1 ? "address" : "addresses"} in use`];
 }
 
 /**
@@ -109,15 +110,15 @@ function addressesClaimed(total, family) {
  * @param {number} units
  * @returns {[string, string]}
  */
-function ipv6Claimed(units) {
+function ipv6InUse(units) {
   let addresses = 0n;
   for (const { parent, status } of descendants().filter(({ status }) => status.family === "IPv6")) {
     const { allocated, released, total } = status.capacity;
     // The parent counts this pool's block as allocated.
     addresses += BigInt(allocated) + BigInt(released) - (typeof parent === "string" ? BigInt(total) : 0n);
   }
-  if (units === 0 || addresses === BigInt(units)) return addressesClaimed(units, "IPv6");
-  return [count(units), `IPv6 ${units === 1 ? "block" : "blocks"} of up to a /64 claimed`];
+  if (units === 0 || addresses === BigInt(units)) return addressesInUse(units, "IPv6");
+  return [count(units), `IPv6 ${units === 1 ? "block" : "blocks"} of up to a /64 in use`];
 }
 
 function nearlyFullLink() {
@@ -148,7 +149,7 @@ function poolCard(pool, grid) {
   const contents = [
     space !== "default" && `VRF ${space}`,
     isSite(pool) && plural(children, "subnet"),
-    (claims.allocated > 0 || !isSite(pool)) && plural(claims.allocated, "claim"),
+    (claims.allocated > 0 || !isSite(pool)) && `${count(claims.allocated)} ${claimsLabel(pool)}`,
   ];
   return h(
     "a",

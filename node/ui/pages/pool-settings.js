@@ -12,6 +12,7 @@ import { count, duration, plural } from "../lib/format.js";
 import { isSite } from "../lib/pool-defaults.js";
 import { poolRanges } from "../lib/range.js";
 import { formerUse } from "../lib/reserved.js";
+import { poolNoun } from "../lib/vocabulary.js";
 import { hasRole, mayReshape } from "../state/session.js";
 import { button, chips, facts, poolLink, time } from "../widgets/parts.js";
 import { rangeButtons } from "../widgets/reserved.js";
@@ -24,9 +25,10 @@ export function createSettings(tenant) {
     patch(
       element,
       general(withoutVlanKeys(pool)),
-      rules(tenant, pool),
+      ranges(tenant, pool),
       vlans(tenant, pool),
       network(pool),
+      advanced(pool),
       hasRole("operator", tenant, pool.name) && retire(tenant, pool),
     );
   return { element, update };
@@ -52,7 +54,7 @@ function general({ parent, description, labels, owner, sharedWith = [], status }
   return card(
     "General",
     facts([
-      ["CIDRs", addresses(status.allocatedCIDRs)],
+      ["Networks", addresses(status.allocatedCIDRs)],
       ["VRF", status.space],
       ["Inside", parent && poolLink(parent)],
       ["Former names", status.aliases?.map(({ name }) => name).join(", ")],
@@ -66,7 +68,7 @@ function general({ parent, description, labels, owner, sharedWith = [], status }
       ],
       ["Created", time(status.createdAt)],
       ["Addresses", count(total)],
-      ["Allocated", count(allocated)],
+      ["In use", count(allocated)],
       ["In grace period", count(released)],
       ["Reserved", count(reserved)],
       ["Free", count(available)],
@@ -78,8 +80,7 @@ function general({ parent, description, labels, owner, sharedWith = [], status }
  * @param {string} tenant
  * @param {Pool} pool
  */
-function rules(tenant, pool) {
-  const { strategy, graceSeconds, returnByName, maxTtlSeconds, status } = pool;
+function ranges(tenant, pool) {
   const lists = Map.groupBy(poolRanges(pool), ({ list }) => list);
   /** @param {PoolRange["list"]} list */
   const entries = (list) =>
@@ -91,19 +92,32 @@ function rules(tenant, pool) {
       return h("div", {}, h("span", { class: "address" }, addresses), note, actions);
     });
   return card(
-    "Allocation",
+    "Reserved addresses",
+    facts([
+      ["Excluded", entries("exclude") ?? "Nothing"],
+      ["DHCP ranges", entries("dhcpRanges")],
+      ["Still reserved", entries("former")],
+      ["Grace period", pool.graceSeconds ? duration(pool.graceSeconds) : "None"],
+    ]),
+  );
+}
+
+/**
+ * The card of advanced settings. It is the only card that uses the API's words.
+ * @param {Pool} pool
+ */
+function advanced({ strategy, returnByName, controllers, maxTtlSeconds, status }) {
+  return card(
+    "Advanced settings",
+    h("p", { class: "muted" }, "In the API and in ipamctl, a site or subnet is a pool, and a host or block is a claim."),
     facts([
       ["State", status.phase],
       ["Claim sizes", `/${status.minPrefixLength} to /${status.maxPrefixLength}`],
       ["Default claim", status.defaultPrefixLength === undefined ? "None" : `/${status.defaultPrefixLength}`],
       ["Strategy", STRATEGIES.find(([name]) => name === strategy)?.[1]],
-      ["Grace period", graceSeconds ? duration(graceSeconds) : "None"],
       ["Blocks return to", returnByName && "The same name and owner only"],
-      ["Load balancer controllers", pool.controllers?.join(", ")],
+      ["Load balancer controllers", controllers?.join(", ")],
       ["Longest lease", maxTtlSeconds ? duration(maxTtlSeconds) : "Unlimited"],
-      ["Excluded", entries("exclude") ?? "Nothing"],
-      ["DHCP ranges", entries("dhcpRanges")],
-      ["Still reserved", entries("former")],
     ]),
   );
 }
@@ -135,7 +149,7 @@ function vlans(tenant, pool) {
 function network({ status }) {
   return card(
     "Network configuration",
-    h("p", { class: "muted" }, "Holders get these values with their block, including those inherited from parent pools."),
+    h("p", { class: "muted" }, "Hosts get these values with their address, including those inherited from the site."),
     facts([
       ["Gateway", addresses(status.cidrs.map(({ gateway }) => gateway)) || "None"],
       ["Routes", addresses(status.routes?.map(({ dst, gw }) => (gw ? `${dst} via ${gw}` : dst)))],
@@ -153,8 +167,8 @@ function network({ status }) {
  */
 function retire(tenant, pool) {
   return card(
-    "Retire this pool",
-    h("p", { class: "muted" }, "Drain the pool to refuse new claims. Delete it once its claims are released."),
+    `Retire this ${poolNoun(pool)}`,
+    h("p", { class: "muted" }, "Drain it, so that nothing new is added. Delete it once it is empty."),
     h(
       "div",
       { class: "actions" },

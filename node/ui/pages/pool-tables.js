@@ -1,4 +1,4 @@
-// The Claims, Free blocks and History tabs of a pool.
+// The Addresses, Free blocks and History tabs of a pool.
 
 /** @import {Holding, Pool} from "../types.js" */
 /** @import {Params} from "../state/route.js" */
@@ -40,11 +40,11 @@ export function claimsTable(tenant, pool) {
   const selection = hasRole("user", tenant, pool.name)
     ? rowSelection(
         {
-          noun: "claim",
+          noun: "row",
           verbs: "edit, move or release",
           entry: (/** @type {ClaimRow} */ row) =>
             row.claim && row.phase !== "Released" ? { ...row, name: row.claim } : undefined,
-          rule: "only this tenant's current claims can be selected.",
+          rule: "only this tenant's current hosts and blocks can be selected.",
           actions: (selected) => claimActions(tenant, selected),
         },
         (limit) => rows.matching(paged.filters(), limit),
@@ -54,7 +54,7 @@ export function claimsTable(tenant, pool) {
   /** @type {TableSpec<ClaimRow>} */
   const spec = {
     file: `${tenant}-${pool.name}-claims`,
-    empty: "This pool has no claims yet",
+    empty: "No addresses are in use yet",
     filters: [
       { name: "name", label: "Name", placeholder: "any part of it", isLive: true },
       {
@@ -62,7 +62,7 @@ export function claimsTable(tenant, pool) {
         label: "State",
         options: [
           ["", "All"],
-          ["Claim", "Claims only"],
+          ["Claim", "Hosts and blocks"],
           ["InUse", "In use"],
           ["Released", "In grace period"],
           ["Reservation", "Reserved"],
@@ -83,7 +83,7 @@ export function claimsTable(tenant, pool) {
       const shown = columns.show(items);
       const cells = items.map((row) => shown.map(({ cell }) => cell(row)));
       return table(
-        "Claims",
+        "Addresses",
         shown.map(({ heading }) => heading),
         cells,
         selection?.show(items),
@@ -93,7 +93,7 @@ export function claimsTable(tenant, pool) {
       cidr: (row) => (row.entry ? rangeText(row.entry.range) : row.cidr),
       name: (row) => row.claim ?? row.child,
       // `ipamctl import` reads these words.
-      state: (row) => (row.purpose === "Child" ? "Child pool" : stateOf(row)[0]),
+      state: (row) => (row.purpose === "Child" ? "Child pool" : stateOf(row)[0].replace("Assigned", "Allocated")),
       owner: (row) => row.owner,
       description: (row) =>
         row.snapshot?.description ?? (row.reservedAs === "Exclusion" && row.reason ? row.reason : reservedFor(row)),
@@ -129,11 +129,10 @@ export function freeTable(tenant, { name: pool, status }) {
     const block = ip.prefix(cidr);
     return ip.address({ ...block, first: block.first + ip.size(block) - 1n });
   };
-  const action = hasRole("user", tenant, pool) ? "Claim…" : "Show on map";
   /** @type {TableSpec<string>} */
   const spec = {
     file: `${tenant}-${pool}-free`,
-    empty: "This pool has no free blocks",
+    empty: "There are no free blocks",
     filters: [{ name: "prefixLength", label: "Size", options: [["", "Any, largest first"], ...sizes] }],
     // This list has no page tokens, so a page is an offset.
     load: async ({ prefixLength }, page, rows) => {
@@ -150,7 +149,7 @@ export function freeTable(tenant, { name: pool, status }) {
       Block: (cidr) => blockLink(pool, cidr),
       "Last address": (cidr) => h("span", { class: "address" }, lastAddress(cidr)),
       Addresses: (cidr) => count(ip.size(ip.prefix(cidr))),
-      Action: (cidr) => h("a", { href: blockHref(pool, cidr) }, action),
+      Action: (cidr) => h("a", { href: blockHref(pool, cidr) }, "Select on map"),
     }),
     csv: () => ({ cidr: (cidr) => cidr, lastAddress, addresses: (cidr) => String(ip.size(ip.prefix(cidr))) }),
   };
@@ -168,10 +167,10 @@ export function historyTable(tenant, { name: pool, status }) {
   /** @type {TableSpec<Holding>} */
   const spec = {
     file: `${tenant}-${pool}-history`,
-    empty: "This pool has no history yet",
+    empty: "There is no history yet",
     filters: [
-      { name: "cidr", label: "Address or CIDR", placeholder: status.allocatedCIDRs[0] },
-      { name: "claim", label: "Claim", placeholder: "exact name" },
+      { name: "cidr", label: "Address or network", placeholder: status.allocatedCIDRs[0] },
+      { name: "claim", label: "Name", placeholder: "exact name" },
       { name: "owner", label: "Owner", placeholder: "exact owner" },
       {
         name: "phase",
@@ -186,12 +185,12 @@ export function historyTable(tenant, { name: pool, status }) {
     toolbar: selection?.bar,
     load: async (filters, pageToken, limit) => {
       const page = await list(tenantPath(tenant, "history"), { ...filters, pool, space: status.space, pageToken }, limit);
-      return { ...page, note: `Ended allocations come first, oldest first. ${historyReach(page)}` };
+      return { ...page, note: `Past holders come first, oldest first. ${historyReach(page)}` };
     },
     draw: fixedColumns(
       "History",
       {
-        Block: (row) => blockLink(pool, row.cidr),
+        Address: (row) => blockLink(pool, row.cidr),
         Holder: (row) => [holderName(row), valuesDuring(row)],
         Owner: (row) => row.owner,
         From: (row) => stamp(row.from, row.fromBy),

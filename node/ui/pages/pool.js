@@ -5,23 +5,25 @@
 /** @import {Pool} from "../types.js" */
 
 import { giveAccess } from "../forms/access.js";
-import { addHostIn, hostSubnets } from "../forms/add-host.js";
+import { addHost, addHostIn, canAddHost, hostSubnets } from "../forms/add-host.js";
 import { addSite, addSubnet } from "../forms/add-pool.js";
 import { claimNext } from "../forms/claim.js";
 import { openImportForm } from "../forms/import.js";
 import { mergePools, resizePool, splitPool } from "../forms/plan.js";
-import { editPool } from "../forms/pool.js";
+import { editPool, renamePool } from "../forms/pool.js";
 import { canEditPool } from "../forms/range.js";
 import { h, patch } from "../lib/dom.js";
 import { count, percent } from "../lib/format.js";
+import * as ip from "../lib/ip.js";
 import { isSite } from "../lib/pool-defaults.js";
 import { sequence } from "../lib/tasks.js";
+import { claimsLabel, poolNoun } from "../lib/vocabulary.js";
 import { createMap } from "../map/map.js";
 import { get, tenantPath } from "../state/api.js";
-import { ancestors, fullness, isOnlyDivided } from "../state/pools.js";
+import { ancestors, fullness, isOnlyDivided, siteMembers } from "../state/pools.js";
 import { href, poolHref } from "../state/route.js";
 import { hasRole, mayReshape } from "../state/session.js";
-import { clearInspector } from "../widgets/inspector.js";
+import { clearInspector, freeSelection } from "../widgets/inspector.js";
 import { createMenu } from "../widgets/menu.js";
 import { badge, button, cidrSummary, freeSubnets, poolLink, stats } from "../widgets/parts.js";
 import { changesTable } from "./changes.js";
@@ -37,7 +39,7 @@ const TABS = [
   { id: "", label: "Map", create: createMap },
   { id: "subnets", label: "Subnets", create: subnetsTable, needsChildren: true },
   { id: "hosts", label: "All hosts", create: hostsTable, needsChildren: true },
-  { id: "claims", label: "Claims", create: claimsTable },
+  { id: "claims", label: "Addresses", create: claimsTable },
   { id: "free", label: "Free blocks", create: freeTable },
   { id: "history", label: "History", create: historyTable },
   { id: "changes", label: "Changes", create: (tenant, { name }) => changesTable(tenant, "pool", name) },
@@ -70,12 +72,13 @@ export function poolPage({ tenant, name }, signal) {
       document.body.dataset.layout = id ? "tree" : "map";
       body.replaceChildren(open.tab.element);
     }
-    const tabs = TABS.filter((tab) => !tab.needsChildren || pool.status.children > 0 || tab.id === id).map((tab) =>
+    const hasMembers = pool.status.children > 0 || siteMembers(pool.name).length > 0;
+    const tabs = TABS.filter((tab) => !tab.needsChildren || hasMembers || tab.id === id).map((tab) =>
       h("a", { href: poolHref(name, { tab: tab.id }), "aria-current": tab.id === id && "page" }, tab.label),
     );
     patch(title, heading(pool));
     actions.update(pool);
-    patch(head, summary(pool), h("nav", { class: "tabs", "aria-label": "Views of this pool" }, tabs));
+    patch(head, summary(pool), h("nav", { class: "tabs", "aria-label": `Views of this ${poolNoun(pool)}` }, tabs));
     await open.tab.update(params, pool);
   }
 
@@ -91,7 +94,7 @@ function heading(pool) {
     ...ancestors(pool).map(({ name }) => poolLink(name)),
   ];
   return [
-    h("nav", { class: "crumbs", "aria-label": "Parent pools" }, crumbs),
+    h("nav", { class: "crumbs", "aria-label": "Location" }, crumbs),
     h(
       "h1",
       {},
@@ -99,7 +102,9 @@ function heading(pool) {
       " ",
       h("span", { class: "address" }, cidrSummary(pool)),
       " ",
-      phase !== "Ready" && !(phase === "Exhausted" && isOnlyDivided(pool)) && badge(phase, "warning"),
+      phase !== "Ready" &&
+        !(phase === "Exhausted" && isOnlyDivided(pool)) &&
+        badge(phase === "Exhausted" ? "Full" : phase, "warning"),
     ),
     aliasOf &&
       h(
@@ -111,6 +116,21 @@ function heading(pool) {
     pool.description && h("p", { class: "muted" }, pool.description),
     unreachable && h("p", {}, badge("Unreachable next hop", "warning"), ` Hosts cannot add a route: ${unreachable.message}.`),
   ];
+}
+
+/** @type {(tenant: string, site: Pool) => void} */
+function addSubnetAtSelection(tenant, site) {
+  const free = freeSelection();
+  if (free && free.block.length < free.block.bits) addSubnet(tenant, free.pool, ip.cidr(free.block));
+  else addSubnet(tenant, site);
+}
+
+/** @type {(tenant: string, pool: Pool) => void} */
+function addHostAtSelection(tenant, pool) {
+  const free = freeSelection();
+  if (free && free.block.length === free.block.bits && canAddHost(tenant, free.pool))
+    addHost(tenant, free.pool, ip.address(free.block));
+  else addHostIn(tenant, pool);
 }
 
 /**
@@ -127,18 +147,23 @@ function createActions(tenant) {
     const canClaim = hasRole("user", tenant, pool.name);
     const canManage = canEditPool(tenant, pool);
     const offered = [
-      canManage && isSite(pool) && button("Add a subnet", () => addSubnet(tenant, pool)),
-      hostSubnets(tenant, pool).length > 0 && button("Add a host", () => addHostIn(tenant, pool)),
-      canClaim && button("Claim", () => claimNext(tenant, pool)),
-      canClaim && button("Import a sheet", () => openImportForm(pool)),
+      canManage && isSite(pool) && button("Add a subnet", () => addSubnetAtSelection(tenant, pool)),
+      hostSubnets(tenant, pool).length > 0 && button("Add a host", () => addHostAtSelection(tenant, pool)),
     ].filter((it) => it !== false);
     offered[0]?.classList.add("primary");
-    patch(buttons, offered);
+    patch(
+      buttons,
+      offered,
+      canClaim && !canManage && button("Assign a block", () => claimNext(tenant, pool)),
+      canClaim && button("Import a sheet", () => openImportForm(pool)),
+    );
     menu.update({
-      "Edit pool": () => editPool(tenant, pool),
+      [`Edit ${poolNoun(pool)}`]: () => editPool(tenant, pool),
+      Rename: () => renamePool(tenant, pool),
       ...(isSite(pool)
         ? { "Add a site in it": () => addSite(tenant, pool) }
         : { "Add a subnet in it": () => addSubnet(tenant, pool) }),
+      "Assign a block": () => claimNext(tenant, pool),
       ...(mayReshape(tenant, pool) && {
         Resize: () => resizePool(tenant, pool),
         Split: () => splitPool(tenant, pool),
@@ -164,8 +189,8 @@ function summary(pool) {
     [isOnlyDivided(pool) && percent(Number(pool.status.utilization)), "in subnets"],
     blocks ? [count(blocks.available), `/${blocks.prefixLength} blocks free`] : [count(capacity.available), "addresses free"],
     [largest !== undefined && `/${largest}`, "largest free block"],
-    [(claims.allocated > 0 || children === 0) && count(claims.allocated), claims.allocated === 1 ? "claim" : "claims"],
-    [children > 0 && count(children), children === 1 ? "subnet" : "subnets"],
+    [(claims.allocated > 0 || !isSite(pool)) && count(claims.allocated), claimsLabel(pool)],
+    [isSite(pool) && count(children), children === 1 ? "subnet" : "subnets"],
     [cidrs.length === 1 && cidrs[0]?.gateway, "gateway"],
     [pool.status.vlan, "VLAN"],
     [isSite(pool) && pool.status.vlanDomain, "VLAN domain"],

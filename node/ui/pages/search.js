@@ -7,9 +7,13 @@
 import { addHost, canAddHost } from "../forms/add-host.js";
 import { restoreButton } from "../forms/restore.js";
 import { h, patch } from "../lib/dom.js";
+import { count } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
+import { apiQueries, meantHits, needsNarrowing } from "../lib/search.js";
 import { sequence } from "../lib/tasks.js";
+import { capitalized, claimNoun, poolNoun } from "../lib/vocabulary.js";
 import { get, list, tenantPath } from "../state/api.js";
+import { poolOf } from "../state/dual-stack.js";
 import { changed } from "../state/live.js";
 import { pools } from "../state/pools.js";
 import { blockHref, go, href, hrefWith } from "../state/route.js";
@@ -29,10 +33,13 @@ import {
   time,
 } from "../widgets/parts.js";
 import { createDayForm, pastHolders } from "../widgets/past-holders.js";
-import { historyReach, inWords } from "../widgets/values.js";
+import { changeName, historyReach } from "../widgets/values.js";
 
 /** A text search reads the whole tenant, and a date the whole history, so live updates repeat them at most this often. */
 const REPEAT_MS = 10_000;
+/** Maximum number of hits that the console reads for a query whose hits it narrows. */
+const NARROWED_MAX = 10_000;
+const TOO_MANY = `Only the first ${count(NARROWED_MAX)} candidates were checked. Add a word, or use the filter on Subnets or Hosts.`;
 
 /** @param {Route} route */
 export function searchPage({ tenant }) {
@@ -73,10 +80,15 @@ export function searchPage({ tenant }) {
     try {
       const answer = (on || until) && (await pastHolders(tenant, block, params));
       if (searched.key === key) patch(past, answer, answer && cards.length > 0 && h("h2", { class: "eyebrow" }, "Now"));
-      /** @type {Page<SearchHit>} */
-      const hits = await list(tenantPath(tenant, "search"), { q, history, pageToken: page }, PAGE_ROWS);
+      const hits = await findHits(tenant, q, history, page);
       const reach = history && h("p", { class: "pager muted" }, historyReach(hits));
-      if (searched.key === key) patch(matches, hitTable(tenant, hits, q, cards.length > 0), reach);
+      if (searched.key === key)
+        patch(
+          matches,
+          hits.isCut && h("p", { class: "callout warning" }, TOO_MANY),
+          hitTable(tenant, hits, q, cards.length > 0),
+          reach,
+        );
     } catch (error) {
       searched.key = "";
       throw error;
@@ -85,6 +97,33 @@ export function searchPage({ tenant }) {
 
   const element = h("div", {}, h("div", { class: "page-head" }, title, scope), days.element, past, holders, matches);
   return { title: "Search", element, update };
+}
+
+/**
+ * One page of hits. If the console narrows the hits, a page token is an offset.
+ * @param {string} tenant
+ * @param {string} query
+ * @param {true | undefined} history
+ * @param {string} [page]
+ * @returns {Promise<Page<SearchHit> & {isCut?: boolean}>}
+ */
+async function findHits(tenant, query, history, page) {
+  const path = tenantPath(tenant, "search");
+  const queries = apiQueries(query);
+  if (!needsNarrowing(query)) return list(path, { q: queries[0], history, pageToken: page }, PAGE_ROWS);
+  const answers = await Promise.all(queries.map((q) => list(path, { q, history }, NARROWED_MAX)));
+  const hits = meantHits(
+    query,
+    answers.map(({ items }) => items),
+    poolOf,
+  );
+  const end = (Number(page) || 0) + PAGE_ROWS;
+  return {
+    .../** @type {Page<SearchHit>} */ (answers[0]),
+    items: hits.slice(end - PAGE_ROWS, end),
+    nextPageToken: end < hits.length ? String(end) : undefined,
+    isCut: answers.some(({ nextPageToken }) => nextPageToken),
+  };
 }
 
 /**
@@ -138,8 +177,8 @@ function hitTable(tenant, { items, nextPageToken }, query, hasCards) {
     );
   }
   return [
-    h("h2", { class: "eyebrow" }, "Matching pools and claims"),
-    table("Search results", ["Name", "Kind", "Block", "Pool", "Owner", "Note"], rows),
+    h("h2", { class: "eyebrow" }, "Matching sites, subnets and hosts"),
+    table("Search results", ["Name", "Kind", "Address", "Inside", "Owner", "Note"], rows),
     nextPageToken &&
       h("div", { class: "pager" }, h("span"), h("a", { class: "button", href: hrefWith({ page: nextPageToken }) }, "Next")),
   ];
@@ -152,15 +191,17 @@ function hitTable(tenant, { items, nextPageToken }, query, hasCards) {
 function hitRow(tenant, { kind, name, cidrs = [], pool, owner, description, labels, until, endedBy = "ended", generation }) {
   const [cidr = ""] = cidrs;
   const link = kind === "Pool" ? poolLink(name) : h("a", { href: blockHref(pool, cidr) }, name);
+  const inside = kind === "Pool" && !until ? poolOf(name)?.parent : pool;
   const released = generation && ["released", "expired"].includes(endedBy) ? { name, cidr, generation, pool } : undefined;
-  const ending = endedBy === "edited" ? "Earlier values" : inWords(endedBy);
+  const noun = capitalized(kind === "Pool" ? poolNoun(poolOf(name)) : claimNoun(cidr));
+  const ending = endedBy === "edited" ? "Earlier values" : changeName(endedBy);
   return [
     h("strong", {}, until ? logLink(kind === "Pool" ? "pool" : "claim", name) : link),
     until
-      ? [badge(ending, "warning"), h("small", {}, `${kind}, until `, time(until)), restoreButton(tenant, released, until)]
-      : badge(kind, kind === "Pool" ? "neutral" : "info"),
+      ? [badge(ending, "warning"), h("small", {}, `${noun}, until `, time(until)), restoreButton(tenant, released, until)]
+      : badge(noun, kind === "Pool" ? "neutral" : "info"),
     cidrs.map((cidr) => h("div", {}, kind === "Pool" ? h("span", { class: "address" }, cidr) : blockLink(pool, cidr))),
-    pool && poolLink(pool),
+    inside && poolLink(inside),
     owner,
     [description && h("div", {}, description), chips(labels)],
   ];

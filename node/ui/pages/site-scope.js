@@ -43,11 +43,14 @@ export function siteScope(tenant, fixed) {
      */
     resolve({ site, subnet, vrf }) {
       const names = subnet ? [subnet] : fixed ? (fixed.status.aliasOf ?? [fixed.name]) : site ? [site] : undefined;
-      const atSite = site && !subnet && !fixed ? poolsAt(site) : [];
+      const name = fixed?.name ?? site;
+      const atSite = name && !subnet && !fixed?.status.aliasOf ? poolsAt(name) : [];
       const named = atSite.length > 0 ? atSite : names?.map(findPool);
       const tops = vrf ? (named ?? pools.children.get("") ?? []).filter(({ status }) => status.space === vrf) : named;
       const members = tops?.flatMap((pool) => [pool, ...descendants(pool.name)]) ?? descendants();
-      const missing = pools.truncated ? `Only ${count(POOLS_MAX)} pools are read. ipamctl export lists all.` : undefined;
+      const missing = pools.truncated
+        ? `Only ${count(POOLS_MAX)} sites and subnets are read. ipamctl export lists all.`
+        : undefined;
       return { tops, members, missing };
     },
   };
@@ -64,6 +67,6 @@ function isFiltered({ text, show }) {
 /** @param {string} name */
 function findPool(name) {
   const pool = pools.byName.get(name);
-  if (!pool) throw new ApiError({ status: 404, code: "pool_not_found", detail: `The pool tree has no pool ${name}.` });
+  if (!pool) throw new ApiError({ status: 404, code: "pool_not_found", detail: `There is no site or subnet ${name}.` });
   return pool;
 }

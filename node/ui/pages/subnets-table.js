@@ -22,7 +22,7 @@ import { siteScope } from "./site-scope.js";
 /** @type {Column<Pool>[]} */
 const COLUMNS = [
   { id: "name", heading: "Name", cell: nameCell, key: (pool) => pool.name },
-  { id: "cidr", heading: "CIDR", ...addresses((pool) => pool.status.allocatedCIDRs) },
+  { id: "cidr", heading: "Network", ...addresses((pool) => pool.status.allocatedCIDRs) },
   textColumn("site", "Site", siteOf, "word"),
   { ...textColumn("vrf", "VRF", ({ status }) => status.space), isNeededBy: ({ status }) => status.space !== "default" },
   { id: "vlan", heading: "VLAN", cell: vlanCell, key: ({ status }) => status.vlan },

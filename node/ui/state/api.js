@@ -105,6 +105,25 @@ export async function send({ path, method, query = {}, headers, body, signal }, 
   }
 }
 
+/** @type {(problem: Problem) => Problem} */
+let reword = (problem) => problem;
+
+/**
+ * Sets the function that puts the API's refusals into the console's words.
+ * @param {(problem: Problem) => Problem} handler
+ */
+export function onRefusal(handler) {
+  reword = handler;
+}
+
+/**
+ * The error for a problem document of the API, such as a result of a batch.
+ * @param {Problem} problem
+ */
+export function refused(problem) {
+  return new ApiError(reword(problem));
+}
+
 /**
  * The JSON document of a response. Throws an `ApiError` unless the request succeeded.
  * @param {Response} response
@@ -114,7 +133,7 @@ export async function decode(response) {
   const body = await response.json().catch(() => undefined);
   if (response.ok && body) return body;
   // Anything but a problem document comes from a proxy or a broken connection.
-  throw body?.code ? new ApiError(body) : unreachable();
+  throw body?.code ? refused(body) : unreachable();
 }
 
 /**
@@ -131,9 +150,10 @@ export async function get(path, query) {
  * @param {string} path
  * @param {Query} query
  * @param {number} limit
+ * @param {(count: number) => void} [onProgress] Gets the number of items so far, before each further request.
  * @returns {Promise<Page<any>>}
  */
-export async function list(path, query, limit) {
+export async function list(path, query, limit, onProgress) {
   const items = [];
   let pageToken = query.pageToken;
   for (;;) {
@@ -142,6 +162,7 @@ export async function list(path, query, limit) {
     items.push(...page.items);
     pageToken = page.nextPageToken;
     if (!pageToken || items.length >= limit) return { ...page, items };
+    onProgress?.(items.length);
   }
 }
 

@@ -21,9 +21,10 @@ const TOO_MANY = `Only ${count(HOSTS_MAX)} hosts are read. Choose a smaller site
  * Reads the claims inside some pools, or all of the tenant.
  * @param {string} tenant
  * @param {Pool[] | undefined} tops
+ * @param {(count: number) => void} [onProgress] Gets the number of hosts read so far, before each request.
  * @returns {Promise<Reading>}
  */
-export async function readHosts(tenant, tops) {
+export async function readHosts(tenant, tops, onProgress) {
   const queries = tops?.flatMap(({ status }) => status.allocatedCIDRs.map((within) => ({ within, space: status.space }))) ?? [{}];
   /** @type {Host[]} */
   const hosts = [];
@@ -32,6 +33,7 @@ export async function readHosts(tenant, tops) {
     let pageToken;
     do {
       if (hosts.length >= HOSTS_MAX) return { hosts, requests, missing: TOO_MANY };
+      onProgress?.(hosts.length);
       /** @type {Page<Claim>} */
       const page = await get(tenantPath(tenant, "claims"), { ...query, pageToken, limit: 1000 });
       // A pool that another tenant shares may have the same addresses as a site.

@@ -24,10 +24,13 @@ export const pools = {
 
 const begin = sequence();
 
-/** @param {string} tenant */
-export async function loadPools(tenant) {
+/**
+ * @param {string} tenant
+ * @param {(count: number) => void} [onProgress] Gets the number of pools read so far, if there are several pages.
+ */
+export async function loadPools(tenant, onProgress) {
   const isLatest = begin();
-  const page = await list(tenantPath(tenant, "pools"), {}, POOLS_MAX);
+  const page = await list(tenantPath(tenant, "pools"), {}, POOLS_MAX, (count) => isLatest() && onProgress?.(count));
   if (!isLatest()) return;
   /** @type {Pool[]} */
   const all = page.items;
@@ -127,7 +130,7 @@ export function fullest(count) {
 }
 
 /**
- * A site that has no prefix is only a label of its subnets.
+ * The name of a pool's site. A site without a prefix of the pool's address family is only a label of the pool.
  * @param {Pool} pool
  */
 export function siteOf(pool) {
@@ -141,4 +144,13 @@ export function siteOf(pool) {
 export function poolsAt(site) {
   const matches = (/** @type {Pool} */ { name, labels }) => name === site || labels?.site === site;
   return descendants().filter((pool) => matches(pool) && !ancestors(pool).some(matches));
+}
+
+/**
+ * The pools that belong to a site, each before its children. A pool belongs to a site if it lies inside the site, or if its
+ * label `site` names the site, as that of an IPv6 subnet of an IPv4 site does.
+ * @param {string} site
+ */
+export function siteMembers(site) {
+  return poolsAt(site).flatMap((pool) => [...(pool.name === site ? [] : [pool]), ...descendants(pool.name)]);
 }

@@ -11,9 +11,9 @@ import { h } from "../lib/dom.js";
 import { age, dateTime, plural } from "../lib/format.js";
 import { splitLabels } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
-import { isSite } from "../lib/pool-defaults.js";
 import { poolRanges, rangeOfBlock, rangeSize, rangeText } from "../lib/range.js";
 import { reservedFor } from "../lib/reserved.js";
+import { capitalized, poolNoun } from "../lib/vocabulary.js";
 import { list, tenantPath } from "../state/api.js";
 import { isHost, otherClaims, poolOf } from "../state/dual-stack.js";
 import { actorName, hasRole } from "../state/session.js";
@@ -65,7 +65,7 @@ export function blockHeading(lookup) {
   const cidr = allocation?.cidr ?? lookup.cidr;
   const range = reservedRange(allocation)?.range;
   const size = range ? rangeSize(range) : ip.size(ip.prefix(cidr));
-  const vacant = isFree(lookup) ? badge("Free", "good") : badge(heldInPart ? "Partly allocated" : "Not in any pool", "neutral");
+  const vacant = isFree(lookup) ? badge("Free", "good") : badge(heldInPart ? "Partly used" : "Not in any subnet", "neutral");
   return [
     h("h2", { class: "address" }, range ? rangeText(range) : ip.short(cidr)),
     h("p", { class: "subtitle" }, allocation ? badge(...stateOf(allocation)) : vacant, size > 1n && plural(size, "address")),
@@ -100,7 +100,6 @@ export function blockFacts({ allocation, claim, by, pools }, { history, others: 
     ["Lease ends", time(allocation.expiresAt)],
     [isMovedAway(allocation, history) ? "Moved away" : "Released", time(allocation.releasedAt)],
     ["Free from", isReleased && (time(allocation.reclaimAt) ?? "When an operator frees it")],
-    ["Generation", claim && allocation.generation],
     ["Changes", allocation.claim && logLink("claim", allocation.claim, "Change log")],
   ]);
 }
@@ -111,7 +110,7 @@ export function blockFacts({ allocation, claim, by, pools }, { history, others: 
  */
 export function poolFact(reference) {
   const pool = poolOf(reference);
-  return [pool ? (isSite(pool) ? "Site" : "Subnet") : "Pool", reference && poolLink(reference)];
+  return [capitalized(poolNoun(pool)), reference && poolLink(reference)];
 }
 
 /**
@@ -136,7 +135,7 @@ function holderFact({ claim, child, phase, ...block }) {
   if (claim) return [phase === "Released" ? "Last holder" : "Name", h("strong", {}, claim)];
   if (child) return ["Subnet", poolLink(child)];
   const reason = reservedFor(block);
-  return reason === undefined ? ["Holder", "Another tenant"] : ["Reason", reason || "Excluded in the pool's settings"];
+  return reason === undefined ? ["Holder", "Another tenant"] : ["Reason", reason || "Excluded in the settings"];
 }
 
 /**
@@ -163,7 +162,7 @@ export function blockActions(tenant, { allocation, claim, cidr: selected }, { hi
       isSingleStack &&
         !claim.status.manager &&
         button(`Add an ${otherName(pool)} address…`, () => addSecondAddress(tenant, pool, claim)),
-      fixed.length > 0 && h("small", {}, `These do not change ${fixed.join(", ")}, which is in a pool where you have no role.`),
+      fixed.length > 0 && h("small", {}, `These do not change ${fixed.join(", ")}, which is in a subnet where you have no role.`),
     ];
   }
   if (pool && allocation?.reservedAs) {
@@ -214,14 +213,14 @@ export function earlierHolders(tenant, { cidr, allocation }, page) {
     rows.length > 0 && [
       h("h3", { class: "eyebrow" }, "Earlier holders, by time since release"),
       h("ul", { class: "timeline" }, rows),
-      isCut && h("p", { class: "muted" }, "The pool's History tab has the full list."),
+      isCut && h("p", { class: "muted" }, "The History tab has the full list."),
     ]
   );
 }
 
 /** @param {Holding} holding */
 export function holderName({ claim, child }) {
-  return h("strong", {}, claim ? logLink("claim", claim) : child ? `Pool ${child}` : "Another tenant");
+  return h("strong", {}, claim ? logLink("claim", claim) : child ? `Subnet ${child}` : "Another tenant");
 }
 
 /**

@@ -5,6 +5,7 @@
 
 import { byId, h, patch } from "../lib/dom.js";
 import { age } from "../lib/format.js";
+import { capitalized, poolNoun } from "../lib/vocabulary.js";
 import { joinRelocations } from "../state/events.js";
 import { live } from "../state/live.js";
 import { pools } from "../state/pools.js";
@@ -16,21 +17,26 @@ const SHOWN = 6;
 
 /** @type {Record<string, string>} What stands between a claim's block and its name. */
 const CLAIM_EVENTS = {
-  allocated: "allocated to",
+  allocated: "assigned to",
   confirmed: "confirmed by",
   renewed: "renewed for",
   expiring: "is about to expire for",
   expired: "expired for",
   released: "released from",
   returned: "returned to",
-  reclaimed: "reclaimed from",
+  reclaimed: "freed from",
   claimChanged: "edited for",
   claimGrown: "grown for",
   claimHandedOver: "handed over for",
 };
 
 /** @type {Record<string, string>} */
-const VERBS = { Changed: "edited", BlockAdded: "got a block", BlockRemoved: "gave up a block" };
+const VERBS = {
+  Changed: "edited",
+  BlockAdded: "got a block",
+  BlockRemoved: "gave up a block",
+  AliasRemoved: "lost a former name",
+};
 
 /**
  * @param {Change} change
@@ -52,7 +58,7 @@ export function describeChange({ type, name, cidr, pool, from, partOf }, edit) {
     return h(
       "span",
       {},
-      kind === "pool" ? "Pool " : "Tenant ",
+      kind === "pool" ? `${capitalized(poolNoun(pools.byName.get(name)))} ` : "Tenant ",
       h("strong", {}, subject),
       ` ${VERBS[verb] ?? verb.toLowerCase()}`,
       edited,

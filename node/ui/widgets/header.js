@@ -87,7 +87,7 @@ export function renderHeader(route) {
       h(
         "span",
         { class: "muted user", title: actor },
-        [personName() ?? actorName(actor), limitedRoles(tenant).length > 0 ? "some pools" : roleIn(tenant)]
+        [personName() ?? actorName(actor), limitedRoles(tenant).length > 0 ? "limited role" : roleIn(tenant)]
           .filter(Boolean)
           .join(" · "),
       ),

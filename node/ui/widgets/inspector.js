@@ -1,14 +1,15 @@
-// The panel next to the map: the selected block, with a form to claim it if it is free.
+// The panel next to the map: the selected block, and what can be done with it. A free block of a site becomes a subnet.
 
 /** @import {Range} from "../lib/range.js" */
 /** @import {Lookup, Pool} from "../types.js" */
 
 import { addHost, canAddHost, otherSubnets } from "../forms/add-host.js";
 import { addSubnet } from "../forms/add-pool.js";
-import { claimBlockForm } from "../forms/claim.js";
+import { BLOCK_NOTICE, claimBlockForm } from "../forms/claim.js";
 import { byId, h, patch } from "../lib/dom.js";
 import { plural } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
+import { isSite } from "../lib/pool-defaults.js";
 import { between, rangeSize, rangeText } from "../lib/range.js";
 import { sequence } from "../lib/tasks.js";
 import { get, tenantPath } from "../state/api.js";
@@ -28,6 +29,15 @@ const begin = sequence();
 
 /** @type {Claiming | undefined} Kept while the selection moves. */
 let claiming;
+/** @type {string | undefined} The pool in which the user pressed "Assign or reserve…". The claim form shows until it closes. */
+let unfolded;
+/** @type {{pool: Pool, block: ip.Prefix} | undefined} The selected block and the pool that it lies in, if the block is free. */
+let free;
+
+/** The free block that is selected. The page's buttons for a new subnet or host start with this block. */
+export function freeSelection() {
+  return free;
+}
 
 export function mountInspector() {
   byId("inspector").append(summary, formSlot, footer);
@@ -36,14 +46,16 @@ export function mountInspector() {
   });
 }
 
-/** Moves the focus to the claim form, or else to the first action. */
+/** Moves the focus to the main action, the claim form or else the first action. */
 export function focusInspector() {
-  /** @type {HTMLElement | null} */ (formSlot.querySelector("input") ?? footer.querySelector("button, a"))?.focus();
+  /** @type {HTMLElement | null} */ (
+    summary.querySelector(".primary") ?? formSlot.querySelector("input") ?? footer.querySelector("button, a")
+  )?.focus();
 }
 
-/** Whether the panel offers to claim the selection. */
-export function isClaiming() {
-  return claiming !== undefined;
+/** Whether the panel offers to make a subnet of the selection, or to claim it. */
+export function isOfferingFreeBlock() {
+  return claiming !== undefined || summary.querySelector(".primary") !== null;
 }
 
 function focusMap() {
@@ -59,6 +71,7 @@ function deselect() {
 
 /** Empties the panel. */
 export function clearInspector() {
+  free = undefined;
   begin();
   showForm();
   patch(summary);
@@ -75,8 +88,10 @@ export function clearInspector() {
  */
 export async function inspect(tenant, pool, selected, range) {
   const isLatest = begin();
+  if (!selected || range || (free && ip.compare(free.block, selected) !== 0)) free = undefined;
   if (!selected) {
-    const hint = `Select a cell to see who holds it${hasRole("user", tenant, pool.name) ? ", or a free cell to claim it" : ""}. Drag across cells to select a range.`;
+    const use = isSite(pool) ? (hasRole("operator", tenant, pool.name) ? "add a subnet" : "assign it") : "add a host";
+    const hint = `Select a cell to see who holds it${hasRole("user", tenant, pool.name) ? `, or a free cell to ${use}` : ""}. Drag across cells to select a range.`;
     byId("inspector").classList.remove("open");
     showForm();
     patch(summary, h("p", { class: "hint" }, hint));
@@ -107,31 +122,42 @@ export async function inspect(tenant, pool, selected, range) {
     return;
   }
   const claimable = isFree(lookup) && hasRole("user", tenant, innermost) ? source : undefined;
+  free = claimable && { pool: claimable, block: selected };
   const isDivisible = !lookup.allocation && selected.length < selected.bits;
+  const canDivide = isDivisible && claimable && hasRole("operator", tenant, innermost);
+  const isSubnetFirst = canDivide && suitsSubnet(claimable, selected);
+  const hasForm = claimable && (!isSubnetFirst || unfolded === claimable.name);
+  const unfold = async () => {
+    unfolded = claimable?.name;
+    await inspect(tenant, pool, selected);
+    formSlot.querySelector("input")?.focus();
+  };
   const actions = [
     ...blockActions(tenant, lookup, details),
     isDivisible && h("a", { class: "button", href: hrefWith({ view: ip.cidr(selected), select: undefined }) }, "Zoom in"),
-    isDivisible &&
-      claimable &&
-      hasRole("operator", tenant, innermost) &&
-      button("Make it a subnet…", () => addSubnet(tenant, claimable, lookup.cidr)),
+    canDivide && !isSubnetFirst && button("Make it a subnet…", () => addSubnet(tenant, claimable, lookup.cidr)),
   ];
   const isDualStack = claimable && !isDivisible && canAddHost(tenant, claimable) && otherSubnets(tenant, claimable).length > 0;
   // These come before the claim form, which fills a small screen.
   const alternatives = [
+    isSubnetFirst &&
+      button("Add a subnet here…", () => addSubnet(tenant, claimable, lookup.cidr), hasForm ? undefined : "primary"),
+    isSubnetFirst && !hasForm && button("Assign or reserve…", unfold),
     isDualStack && button("Add a dual-stack host…", () => addHost(tenant, claimable, ip.address(selected))),
     ...(source && !lookup.allocation ? newRangeButtons(tenant, source, between(selected)) : []),
   ];
   const offered = alternatives.some(Boolean) && h("div", { class: "actions" }, alternatives);
-  patch(summary, close, blockHeading(lookup), blockFacts(lookup, details), offered);
-  if (claimable && claiming?.pool !== claimable.name) {
+  const notice =
+    hasForm && isDivisible && h("p", { class: "hint" }, BLOCK_NOTICE, !canDivide && " An operator can add a subnet for hosts.");
+  patch(summary, close, blockHeading(lookup), blockFacts(lookup, details), offered, notice);
+  if (hasForm && claiming?.pool !== claimable.name) {
     const form = claimBlockForm(tenant, claimable, selected, () => {
       if (claiming?.form !== form && document.activeElement !== byId("inspector")) return;
       focusMap();
       showForm();
     });
     showForm({ pool: claimable.name, form });
-  } else if (claimable) claiming?.form.select(selected);
+  } else if (hasForm) claiming?.form.select(selected);
   else showForm();
   const past = h("a", { href: href({ page: "search", params: { q: ip.short(lookup.cidr) } }) }, "Who held it on a date?");
   const holders = earlierHolders(tenant, lookup, details.history);
@@ -141,10 +167,22 @@ export async function inspect(tenant, pool, selected, range) {
   if (hadFocus && !footer.contains(document.activeElement)) focusMap();
 }
 
+/**
+ * Whether a free block is most likely meant as a subnet: it lies in a site, or it has a subnet's size and lies in a pool that
+ * has neither hosts nor a gateway yet.
+ * @param {Pool} pool
+ * @param {ip.Prefix} block
+ */
+function suitsSubnet(pool, { bits, length }) {
+  const { claims, cidrs } = pool.status;
+  return isSite(pool) || (length <= (bits === 32 ? 24 : 64) && claims.allocated === 0 && !cidrs.some(({ gateway }) => gateway));
+}
+
 /** @param {Claiming} [next] */
 function showForm(next) {
   // Keyboard focus would otherwise fall back to the top of the page.
   if (formSlot.contains(document.activeElement)) byId("inspector").focus();
   claiming = next;
+  if (!next) unfolded = undefined;
   formSlot.replaceChildren(...(next ? [next.form.element] : []));
 }

@@ -43,7 +43,7 @@ export const PAGE_ROWS = 50;
 export function pagedTable(spec) {
   const save = h("button", { type: "button", onclick: saveCsv }, "Export");
   const form = filterForm(spec.filters, [spec.menu, spec.csv && save], spec.onFilter);
-  const body = h("div", {}, h("p", { class: "muted" }, "Loading…"));
+  const body = h("div", {}, h("p", { class: "muted loading" }, "Loading…"));
   const begin = sequence();
   /** @type {Map<string, string | undefined>} The page before each page that was reached with Next. */
   const previous = new Map();

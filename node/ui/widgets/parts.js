@@ -135,7 +135,7 @@ export function stateOf({ purpose, phase }) {
   if (purpose === "Child") return ["Subnet", "neutral"];
   if (purpose === "Reservation") return ["Reserved", "neutral"];
   if (phase === "Released") return ["In grace period", "warning"];
-  return [phase === "InUse" ? "In use" : "Allocated", "info"];
+  return [phase === "InUse" ? "In use" : "Assigned", "info"];
 }
 
 /**
@@ -143,7 +143,7 @@ export function stateOf({ purpose, phase }) {
  * @param {PoolRef} pool
  */
 export function poolLink(pool) {
-  return typeof pool === "string" ? h("a", { href: poolHref(pool) }, pool) : "A pool shared by another tenant";
+  return typeof pool === "string" ? h("a", { href: poolHref(pool) }, pool) : "A subnet shared by another tenant";
 }
 
 /**

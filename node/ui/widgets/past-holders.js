@@ -66,7 +66,7 @@ export function createDayForm() {
  */
 export async function pastHolders(tenant, block, { on = "", until = on }) {
   const [first, last] = [parseDay(on), parseDay(until)];
-  if (!block) return callout("bad", "A date applies only to an address or a CIDR.");
+  if (!block) return callout("bad", "A date applies only to an address or a network.");
   if (!first || !last) return callout("bad", "The date is not valid. Choose a day above.");
   if (last < first) return callout("bad", "The last day is before the first.");
   if (first.getTime() > Date.now()) return callout("bad", "That day is in the future.");
@@ -94,7 +94,7 @@ export async function pastHolders(tenant, block, { on = "", until = on }) {
     );
   }
   const rest = start < since ? `from ${exactTime(since)} on` : "for that time";
-  const headings = ["Holder", "Block", "Owner", "From", "Until"];
+  const headings = ["Holder", "Address", "Owner", "From", "Until"];
   const rows = held.slice(0, ROWS_SHOWN).map((holding) => holderRow(holding, start, end));
   const reach = start >= since && historyReach({ historySince });
   return [

@@ -5,6 +5,7 @@
 
 import { addHost, canAddHost, hostSubnets, KINDS } from "../forms/add-host.js";
 import { addRange, canEditPool, changeRange, freeFormer, removeRange } from "../forms/range.js";
+import { isInRange } from "../forms/take-out.js";
 import * as ip from "../lib/ip.js";
 import { button } from "./parts.js";
 
@@ -26,7 +27,9 @@ export function addButtons(tenant, pool) {
  */
 export function newRangeButtons(tenant, pool, selected) {
   if (!canEditPool(tenant, pool)) return [];
-  const isLeasable = selected ? selected.first < selected.last : pool.status.children === 0;
+  const isLeasable = selected
+    ? selected.first < selected.last && hostSubnets(tenant, pool)[0]?.name === pool.name
+    : pool.status.children === 0;
   const [lease, exclude] = selected ? ["Make it a DHCP range…", "Exclude…"] : ["Add a DHCP range", "Exclude"];
   return [
     isLeasable && canAddHost(tenant, pool) && button(lease, () => addRange(tenant, pool, "dhcpRanges", selected)),
@@ -50,15 +53,16 @@ export function rangeButtons(tenant, pool, entry) {
 }
 
 /**
- * The button that records the router or a fixed host at a reserved address.
+ * The button that records the router or another host at a reserved address.
  * @param {string} tenant
  * @param {Pool} pool
  * @param {Allocation} allocation
  * @param {string} cidr The part of the allocation that is selected.
  */
-export function reservedHostButton(tenant, pool, { reservedAs = "" }, cidr) {
-  const [kind, address] = [KINDS[reservedAs], ip.short(cidr)];
-  if (!kind || address === cidr || !canEditPool(tenant, pool) || !canAddHost(tenant, pool)) return undefined;
+export function reservedHostButton(tenant, pool, allocation, cidr) {
+  const [kind, address] = [KINDS[allocation.reservedAs ?? ""], ip.short(cidr)];
+  if (!(kind || isInRange(allocation, pool)) || address === cidr || !canEditPool(tenant, pool) || !canAddHost(tenant, pool))
+    return undefined;
   return button(kind === "router" ? "Record the router…" : `Add a host at ${address}…`, () =>
     addHost(tenant, pool, address, kind),
   );

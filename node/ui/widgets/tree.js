@@ -1,39 +1,65 @@
 // The pool tree by space, and the fullest pools.
 
-/** @import {Route} from "../state/route.js" */
 /** @import {Pool} from "../types.js" */
 
 import { byId, h, patch } from "../lib/dom.js";
 import { count } from "../lib/format.js";
-import { ancestors, fullest, POOLS_MAX, pools, spaces } from "../state/pools.js";
+import { ancestors, fullest, POOLS_MAX, parentOf, pools, spaces } from "../state/pools.js";
 import { currentRoute, poolHref } from "../state/route.js";
 import { button, cidrSummary, meter, remaining } from "./parts.js";
 
 /** Siblings are shown in steps of this many. */
 const STEP = 50;
 
-/** @type {Map<string, boolean>} Branches that were opened or closed. By default only the top level is open. */
+/** @type {Map<string, boolean>} Branches that were opened or closed since the user came to the current pool. */
 const expanded = new Map();
 /** @type {Map<string, number>} */
 const shownSiblings = new Map();
-
-/**
- * Opens the branches that lead to the route's pool.
- * @param {Route} route
- */
-export function reveal(route) {
-  const pool = pools.byName.get(route.name);
-  for (const { name } of pool ? [...ancestors(pool), pool] : []) expanded.set(name, true);
-}
+/** The tenant, page and pool for which the tree last opened a branch and scrolled. */
+let revealed = "";
 
 export function renderTree() {
+  const { page, name } = currentRoute();
+  const current = page === "pools" ? pools.byName.get(name) : undefined;
+  const key = `${pools.tenant}/${page}/${current?.name}`;
+  const isNew = key !== revealed;
+  revealed = key;
+  if (isNew) reveal(current);
   const full = fullest(4).map((pool) => h("li", {}, h("div", { class: "node" }, poolRow(pool, `${remaining(pool)} left`))));
   patch(
     byId("tree"),
     spaces().map(([space, roots]) => [h("h2", {}, "VRF: ", h("span", {}, space)), branch(`/${space}`, roots, 0)]),
-    pools.truncated && h("p", { class: "muted" }, `The first ${count(POOLS_MAX)} pools are listed. Search finds the others.`),
+    pools.truncated &&
+      h("p", { class: "muted" }, `The first ${count(POOLS_MAX)} sites and subnets are listed. Search finds the others.`),
     full.length > 0 && [h("h2", {}, "Fullest"), h("ul", { class: "fullest" }, full)],
   );
+  if (isNew) scrollToCurrent();
+}
+
+/**
+ * Opens the branches that lead to a pool, and closes all others.
+ * @param {Pool} [current]
+ */
+function reveal(current) {
+  expanded.clear();
+  shownSiblings.clear();
+  for (const pool of current ? [...ancestors(current), current] : []) {
+    const [parent, { space }] = [parentOf(pool), pool.status];
+    const siblings = (pools.children.get(parent?.name ?? "") ?? []).filter(({ status }) => status.space === space);
+    expanded.set(pool.name, true);
+    shownSiblings.set(parent?.name ?? `/${space}`, STEP * Math.ceil((siblings.indexOf(pool) + 1) / STEP));
+  }
+}
+
+/** Scrolls only the tree: `scrollIntoView` would also move the page. An open site needs room for its subnets below it. */
+function scrollToCurrent() {
+  const tree = byId("tree");
+  const row = tree.querySelector("[aria-current]");
+  if (!row) return tree.scrollTo(0, 0);
+  const [frame, box] = [tree.getBoundingClientRect(), row.getBoundingClientRect()];
+  const rowsBelow = row.closest("li")?.querySelector("ul") ? 4 : 0;
+  if (box.top < frame.top + box.height || box.bottom + rowsBelow * box.height > frame.bottom)
+    tree.scrollTop += box.top - frame.top - 3 * box.height;
 }
 
 /**
@@ -62,7 +88,7 @@ function branch(key, siblings, depth) {
  */
 function node(pool, depth) {
   const children = pools.children.get(pool.name);
-  const isOpen = expanded.get(pool.name) ?? depth === 0;
+  const isOpen = expanded.get(pool.name) ?? (depth === 0 && pools.children.get("")?.length === 1);
   const onclick = () => {
     expanded.set(pool.name, !isOpen);
     renderTree();
@@ -83,7 +109,7 @@ function poolRow(pool, detail) {
     "a",
     { href: poolHref(pool.name), title: pool.name },
     h("span", { class: "name" }, pool.name),
-    meter(pool),
     h("small", {}, detail),
+    meter(pool),
   );
 }

@@ -12,8 +12,11 @@ const FIELDS = {
   labels: "Label",
   "labels dns-name": "DNS name",
   "labels mac": "MAC address",
-  cidr: "Block",
-  cidrs: "CIDRs",
+  cidr: "Address",
+  pool: "Subnet",
+  parent: "Site",
+  aliases: "Former names",
+  cidrs: "Networks",
   dns: "DNS",
   mtu: "MTU",
   space: "VRF",
@@ -30,6 +33,14 @@ const FIELDS = {
  */
 export function inWords(name) {
   return name.charAt(0).toUpperCase() + name.slice(1).replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
+}
+
+/**
+ * The type of a logged change in the console's words: `reclaimed` is "Freed".
+ * @param {string} type
+ */
+export function changeName(type) {
+  return inWords(type === "reclaimed" ? "freed" : type);
 }
 
 /** @param {{historySince?: string, historyGaps?: HistoryGap[]}} page */
@@ -65,7 +76,7 @@ export function fieldTexts({ fields = [] }) {
       if (value === undefined) return undefined;
       if (field === "sharedWith") return value.includes("*") ? "all tenants" : plural(value.length, "other tenant");
       const isForeign = value?.tenant || key === "tenant" || key === "name";
-      if (isForeign && ["pool", "parent", "poolSelector"].includes(field)) return "a pool shared by another tenant";
+      if (isForeign && ["pool", "parent", "poolSelector"].includes(field)) return "a subnet shared by another tenant";
       return typeof value === "string" ? value : JSON.stringify(value);
     };
     return { field, key, before: text(before), after: text(after) };

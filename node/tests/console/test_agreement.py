@@ -86,6 +86,8 @@ def test_every_sample_has_one_result(visit, cluster, tenant, tmp_path, pools):
         "IP,Mask,Name\n10.1.8.0,24,a\n10.1.9.0,,b\n10.1.10.0,24,c",
         "IP,Width,Name\n10.1.8.0,24,a\n10.1.9.0,24,b\n10.1.10.0,25,c",
         "Subnet,Unit,Name\n10.1.8.0/24,,\n,15,a.example.org\n,17,b.example.org",
+        "| Subnet | Name |\n|---|---|\n| 10.1.8.0/24 | **a** |",
+        "cidrs,name,parent\n10.9.0.0/16,a,\n10.9.1.0/24,b,",
     ],
 )
 def test_a_cell_that_only_ipamctl_has_a_rule_for_gets_the_command(visit, tenant, tmp_path, text):

@@ -143,3 +143,9 @@ def test_the_exports_of_the_last_release_still_import(visit, cluster, names):
     press(dialog, "Back")
     press(dialog, "Preview")
     expect_status(dialog, "8 unchanged.")
+
+
+def test_a_new_host_outside_the_subnet_that_its_row_names_is_unclear(visit, site, tmp_path):
+    (tmp_path / "hosts.csv").write_text("CIDR,Name,Pool\n10.1.1.77,camera,office\n")
+    states = console_import(visit(site), site, [tmp_path / "hosts.csv"])
+    assert states == {"unclear": ["2: The row names office, but its address is in lab."]}

@@ -155,3 +155,14 @@ def test_random_plans_come_back_whole(visit, cluster, tmp_path):
         check_round_trip(cluster, page, plan, tmp_path / f"seed-{seed}.csv")
         kinds |= {it.get(field) for it in items(cluster, plan, "allocations") for field in ["reservedAs", "purpose", "phase"]}
     assert kinds >= {"Exclusion", "DhcpRange", "Reservation", "Claim", "Child", "Released"}
+
+
+def test_holders_that_their_subnet_would_now_refuse_come_back(visit, cluster, tmp_path):
+    tenant = new_tenant(cluster, [{"name": "lan", "cidrs": ["10.1.0.0/24"], "gateway": "first"}])
+    for claim in [
+        {"name": "router", "cidr": "10.1.0.1", "router": True},
+        {"name": "spare", "cidr": "10.1.0.32/28", "purpose": "Reservation"},
+    ]:
+        cluster.request("POST", f"tenants/{tenant}/claims", {"pool": "lan", **claim})
+    cluster.request("PATCH", f"tenants/{tenant}/pools/lan", {"gateway": "10.1.0.254", "exclude": ["10.1.0.30-10.1.0.40"]})
+    check_round_trip(cluster, quiet_page(visit), tenant, tmp_path / "lan.csv")

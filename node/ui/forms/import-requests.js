@@ -37,7 +37,7 @@ const DRY_RUN = { dryRun: true };
  */
 export async function readTenant(tenant) {
   const { items, nextPageToken } = await list(tenantPath(tenant, "pools"), {}, POOLS_MAX);
-  if (nextPageToken) throw refusal("", `The tenant has more than ${count(POOLS_MAX)} pools. Use ipamctl import.`);
+  if (nextPageToken) throw refusal("", `The tenant has more than ${count(POOLS_MAX)} sites and subnets. Use ipamctl import.`);
   const isLimited = !hasRole("operator", tenant);
   return { pools: items, isLimited, hasVlanField: await hasVlanField(tenant), findFree: findFree.bind(undefined, tenant) };
 }
@@ -72,6 +72,7 @@ export async function checkRows(tenant, rows, updates, isLatest) {
   const listed = new Set(rows.flatMap(({ body, network }) => (network ? [] : [body.name, `${body.pool} ${body.cidr}`])));
   for (const some of inParts(claims.filter((row) => followHolder(row) && row.body.cidr)))
     if (isLatest()) await checkClaims(tenant, some, listed, updates);
+  for (const row of claims) if (row.misplacement && row.state === "new") settle(row, "unclear", row.misplacement);
   for (const row of rows.filter((it) => updates && it.state === "different" && it.update)) {
     try {
       if (isLatest()) await sendUpdate(tenant, settle(row, "outdated"), DRY_RUN);

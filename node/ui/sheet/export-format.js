@@ -3,6 +3,7 @@
 // The headings are the API's fields, written as words. That is ipamd's own format (docs/reference/ipamctl.md), so `ipamctl import`
 // creates each row as it is, and guesses nothing.
 
+/** @import {Range} from "../lib/range.js" */
 /** @import {Claim, Labels, Pool, PoolRef} from "../types.js" */
 
 import { parseDnsName, parseMac } from "../lib/host.js";
@@ -84,8 +85,7 @@ export function poolValues(pool, parent) {
 export function claimValues(claim, pool) {
   const { allocatedCIDR, phase, generation, reclaimAt } = claim.status;
   // With its phase and generation, a claim is restored even if the pool would refuse it as a new one.
-  const needsStatus =
-    phase === "Released" || pool?.drain || Boolean(pool?.status.outOfPolicy) || (pool && isAlsoReserved(claim, pool));
+  const needsStatus = phase === "Released" || (pool && mayBeRefused(claim, pool));
   return {
     ...claim,
     ...labelValues(claim.labels),
@@ -109,26 +109,30 @@ export function writeCell(value) {
 }
 
 /**
- * The value of a cell that is not empty. Throws a `SyntaxError` for invalid JSON. The node reports any other invalid value.
+ * The value of a cell that is not empty. Throws a `SyntaxError` if the text is not of the type. The node checks the value.
  * @type {(text: string, type?: CellType) => unknown}
  */
 export function readCell(text, type) {
   if (type === "json" || (type === "list" && text.startsWith("["))) return JSON.parse(text);
   if (type === "list") return text.split(/\s*;\s*/).filter(Boolean);
+  if (type !== "boolean" && type !== "number") return text;
   if (type === "boolean" && /^(true|false)$/i.test(text)) return /^t/i.test(text);
-  return type === "number" && /^\d+(\.00?)?$/.test(text) ? Number(text) : text;
+  if (type === "number" && /^-?\d+(\.00?)?$/.test(text)) return Number(text);
+  throw new SyntaxError(`${text} is not a ${type}`);
 }
 
 /**
- * Whether a reservation has addresses that its pool has since reserved too. `status.outOfPolicy` counts no reservations.
+ * Whether a pool may refuse a new claim like this one, because its settings have changed since the claim was made.
  * @type {(claim: Claim, pool: Pool) => boolean}
  */
-function isAlsoReserved({ purpose, status }, pool) {
-  if (purpose !== "Reservation") return false;
+function mayBeRefused({ purpose, router, status }, pool) {
+  if (pool.drain || pool.status.outOfPolicy) return true;
+  // `outOfPolicy` counts neither a router at a former gateway nor a reservation.
+  if (!router && purpose !== "Reservation") return false;
   const { bits, first, last } = between(ip.prefix(status.allocatedCIDR));
-  const gateways = pool.status.cidrs.flatMap(({ gateway }) => (gateway ? between(ip.prefix(gateway)) : []));
-  const ranges = [...poolRanges(pool).map(({ range }) => range), ...gateways];
-  return ranges.some((range) => range.bits === bits && range.first <= last && first <= range.last);
+  const overlaps = (/** @type {Range} */ range) => range.bits === bits && range.first <= last && first <= range.last;
+  const isAtGateway = pool.status.cidrs.some(({ gateway }) => gateway && overlaps(between(ip.prefix(gateway))));
+  return router ? !isAtGateway : isAtGateway || poolRanges(pool).some(({ range }) => overlaps(range));
 }
 
 /** @param {PoolRef | undefined} pool */

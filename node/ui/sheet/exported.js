@@ -18,6 +18,9 @@ import { plain } from "./words.js";
 /** @typedef {Row & {cells: Record<string, any>}} ExportedRow */
 /** @typedef {{networks: Networks, byName: Map<string, Network>}} Tree */
 
+/** @type {Record<string, string>} */
+const TYPE_NAMES = { number: "a whole number", boolean: "true or false" };
+
 /**
  * Why the console cannot read a grid that begins like an export, if it cannot.
  * @param {Grid} grid
@@ -89,7 +92,7 @@ function readRow(origin, { kind, headings }, texts) {
     try {
       if (field) row.cells[field] = text ? readCell(text, FIELDS[kind][field]) : undefined;
     } catch {
-      settle(row, "unclear", `The cell under ${heading} is not JSON.`);
+      settle(row, "unclear", `The cell under ${heading} is not ${TYPE_NAMES[FIELDS[kind][field ?? ""] ?? ""] ?? "JSON"}.`);
     }
   }
   for (const [field, parse] of /** @type {const} */ ([
@@ -141,6 +144,10 @@ function planPools(rows, { networks, byName }, options) {
       existing.push([row, known.pool]);
       continue;
     }
+    if (around && !body.parent) {
+      settle(row, "unclear", `It lies in ${around.name}, but its Parent is empty.`);
+      continue;
+    }
     const { gateway, vlanDomain = parent?.vlanDomain, defaultPrefixLength = block.bits } = body;
     const shared = { name: body.name, space, parent, row, vlanDomain, isSite: defaultPrefixLength !== block.bits };
     const added = blocks.map((it) => ({ ...shared, block: it, gateway: ip.parse(gateway ?? "") && gateway }));
@@ -174,20 +181,22 @@ function planClaim(row, { networks, byName }) {
   const { isRouter, phase, generation, reclaimAt, ...body } = row.body;
   const block = exactBlock(body.cidr);
   if (!block) return void settle(row, "unclear", `"${body.cidr ?? ""}" is not an address, or a CIDR without host bits.`);
+  if (!body.pool) return void settle(row, "unclear", "It needs the name of its subnet under Pool.");
   const named = byName.get(body.pool);
   // An edited address may lie in another subnet.
-  const inside = named || !body.pool ? (networks.around(named?.space ?? "default", block) ?? named) : undefined;
+  const inside = named && (networks.around(named.space, block) ?? named);
   const cidr = ip.cidr(block);
   const exported = phase && generation ? { phase, endsAt: phase === "Released" ? reclaimAt : undefined } : undefined;
   row.kind = body.purpose === "Reservation" ? "reservation" : block.length < block.bits ? "block" : "host";
   row.inside = inside;
   row.body = { name: `import-${cidr.replace("/", "-")}`, ...body, cidr, router: isRouter, exported };
-  row.body.pool = inside?.name ?? poolRef(body.pool ?? "");
+  row.body.pool = inside?.name ?? poolRef(body.pool);
   if ("purpose" in row.cells) row.cells.purpose ??= "Claim";
-  if (named && inside?.name !== named.name) row.notes.push(`The row names ${named.name}, but its address is in ${inside?.name}.`);
+  if (named && inside?.name !== named.name)
+    row.misplacement = `The row names ${named.name}, but its address is in ${inside?.name}.`;
   if (phase === "Released") row.notes.push("It was released, and its address is in its grace period.");
   if (phase === "Released" && (!exported || Date.parse(reclaimAt) < Date.now())) settle(row, "skipped", "It was released.");
-  else if (!inside && typeof row.body.pool === "string") settle(row, "refused", `There is no subnet ${body.pool ?? "for it"}.`);
+  else if (!inside && typeof row.body.pool === "string") settle(row, "refused", `There is no subnet ${body.pool}.`);
 }
 
 /**

@@ -44,7 +44,9 @@ export function findProblem(sheet, all = [sheet]) {
 
 /** @param {Sheet} sheet */
 function findForeignHeading(sheet) {
-  const { grid, columns } = sheet;
+  const { grid, header, columns } = sheet;
+  if (columns.some(({ title, isChosen }) => title === "CIDRs" && !isChosen))
+    return `Row ${header} has the headings of an export. Delete the rows above it.`;
   const titles = columns.filter(({ isChosen }) => !isChosen).map(({ title }) => title);
   const hasBlocks = columns.some(({ title, meaning }) => plain(title) === "cidr" && meaning === "cidr");
   const foreign = titles.find(
@@ -57,6 +59,8 @@ function findForeignHeading(sheet) {
   if (has(sheet, "first") !== has(sheet, "last") || has(sheet, "dhcp-first") !== has(sheet, "dhcp-last"))
     return "A range needs a column for its first address and one for its last.";
   if (has(sheet, "first") && has(sheet, "cidr", "network", "mask")) return "The sheet has ranges beside addresses or subnets.";
+  if (grid.separator === "|" && grid.rows.some(({ cells }) => cells.some((cell) => /[*`[<\\~]|^_|&\w+;/.test(cell))))
+    return "The table has Markdown formatting.";
   if (grid.separator === " " && !grid.isTyped) return "Spaces do not show which words belong together.";
 }
 

@@ -107,7 +107,12 @@ function leaveOutDoubtful(tree, entries, sheetCount) {
     if (first && SPECIAL.some((it) => ip.contains(it, ip.resize(first, first.bits))))
       leaveOut(tree, entry, "unclear", "It has a loopback, multicast, link-local or unspecified address.");
     else if (mayBeClaim && (!block || sheetCount > 1 || (around && !isOwnPool)))
-      leaveOut(tree, entry, "unclear", 'Under "CIDR", it may be a subnet or a claim. Call the column "Subnet" or "Address".');
+      leaveOut(
+        tree,
+        entry,
+        "unclear",
+        'Under "CIDR", it may be a subnet or a block in use. Call the column "Subnet" or "Address".',
+      );
     else return true;
     return false;
   });

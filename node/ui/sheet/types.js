@@ -91,6 +91,7 @@
  * @property {Record<string, any>} body The request that creates the object.
  * @property {Record<string, any>} [cells] Of an export: the value of each column by field, or undefined for an empty cell.
  * @property {Update} [update] How its object exists with other values.
+ * @property {string} [misplacement] Says that the address is not in the row's subnet. Only a host that exists may move there.
  * @property {boolean} [mayMove] A host of its name has an address that the import does not list.
  * @property {Network} [network] The pool that it is.
  * @property {Network} [inside] The pool that holds it.

@@ -171,3 +171,11 @@ test("a text keeps its apostrophes, and is guarded against a spreadsheet's formu
   assert.equal(line, `"'=1+1","''=1","''a","'007","'1-9","'true","'mar-1","10.0.0.1","42","web-1"\r\n`);
   assert.deepEqual(readRows(line.trim(), ",", 1)[0].cells, texts);
 });
+
+test("an export with a damaged cell, a title, or a host without its subnet is not imported", async () => {
+  const pools = "CIDRs,Name,Grace seconds,Usable only";
+  await check(`${pools}\n10.1.0.0/24,a,86.400,`, "unclear: The cell under Grace seconds is not a whole number.");
+  await check(`${pools}\n10.1.0.0/24,a,,WAHR`, "unclear: The cell under Usable only is not true or false.");
+  await check(`Our plan\n${pools}\n10.1.0.0/24,a,,`, "ipamctl: Row 2 has the headings of an export. Delete the rows above it.");
+  await check("CIDR,Name,Pool,Space\n10.1.0.9,pc,,red", "unclear: It needs the name of its subnet under Pool.");
+});

@@ -108,7 +108,7 @@ export function omissions(sheets, addsColumns) {
   return [
     parts.length > 0 && h("p", { class: "callout warning" }, `Not imported: ${parts.join("; ")}.`),
     sheets.some(({ isExport }) => isExport) &&
-      h("p", { class: "muted" }, "Not read: a subnet's Used, Free and Full, and a host's Site, Space and VLAN."),
+      h("p", { class: "muted" }, "Edits to a subnet's Used, Free and Full, or to a host's Site, Space and VLAN, have no effect."),
   ];
 }
 

@@ -98,7 +98,9 @@ export function openImportForm(pool) {
       draw();
     };
     const problem = failure || (unclear && `${rowName(unclear.origin)}: ${unclear.detail}`);
-    const before = unclear ? "Correct the unclear rows, leave them out, or use ipamctl import." : "This is a dry run.";
+    const canUpdate = rows.some(({ state, update }) => state === "different" && update);
+    const dryRun = `This is a dry run.${canUpdate ? ' To apply the differences, choose "Update the rows that differ".' : ""}`;
+    const before = unclear ? "Correct the unclear rows, leave them out, or use ipamctl import." : dryRun;
     const after = isInDoubt && "Unknown rows may or may not have been written. It is safe to try again.";
     const totals = !failure && [h("strong", {}, countStates(rows)), h("small", {}, phase === "sent" ? after : before)];
     const progress = phase === "sending" ? `Importing… ${count(pending.length)} left` : "Checking…";
@@ -108,11 +110,13 @@ export function openImportForm(pool) {
     if (phase === "sent") choices.show({});
     return {
       rows: [
+        // Below a long table, nobody would find the command.
+        (problem || isIncomplete) && !sheets[0]?.grid.isTyped && command(),
         omissions(sheets, choices.read().addsColumns),
         previewTables(shown.slice(0, shownMax)),
         shown.length > shownMax && button(`Show more of ${plural(shown.length, "row")}`, showMore),
       ],
-      footnote: (problem || isIncomplete) && !sheets[0]?.grid.isTyped && command(),
+      footnote: undefined,
       status: isBusy ? progress : [problem && h("p", { class: "callout bad" }, problem), totals],
       actions: [
         (phase !== "sent" || !isOff) && primary(isInDoubt ? "Try again" : describeAction(pending), isOff, send),

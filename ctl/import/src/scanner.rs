@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use ipam_types::prefix::{Address, Prefix};
 
-use crate::text::address::{AddressItem, AddressSpan, announces_move, follows_placeholder};
+use crate::text::address::{
+    AddressItem, AddressSpan, announces_move, follows_placeholder, length_in_generated_name,
+};
 
 /// An item, and its bytes in a line.
 #[derive(Debug, Clone, Copy)]
@@ -99,7 +101,8 @@ pub(crate) fn scan_address_tokens(line: &str) -> Vec<AddressToken> {
             start += 1;
             continue;
         };
-        let (subnet, end) = scan_prefix_length(line, end)
+        let (subnet, end) = length_in_generated_name(line, start..end, first)
+            .or_else(|| scan_prefix_length(line, end))
             .and_then(|(length, end)| Some((Some(Prefix::around(first, length)?), end)))
             .unwrap_or((None, end));
         let is_move = line[end..].starts_with(" to ") && announces_move(&line[..start]);

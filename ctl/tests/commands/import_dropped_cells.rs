@@ -173,6 +173,13 @@ async fn column_of_hosts_under_another_networks_heading_is_reported() {
 }
 
 #[tokio::test]
+async fn generated_name_is_not_a_range() {
+    let text = "Subnet,Address,Name\n10.61.1.0/24,,net-10.61.1.0-24\n10.61.1.0/24,10.61.1.31,import-10.61.1.31-32\n";
+    let found = check(text, "", 0, &[]).await;
+    assert_eq!(found, ["10.61.1.0/24", "10.61.1.31/32"]);
+}
+
+#[tokio::test]
 async fn one_missing_mask_stops_at_its_line() {
     let text = "north,10.66.0.0,23\nsouth,10.66.2.0,23\neast,10.66.4.0,24\nwest,10.66.8.0,22\nannex,10.66.12.0,24\nplanned,10.66.16.0,\n";
     check(

@@ -17,6 +17,7 @@ DIRECTORIES = [
     "cluster-tests/tests/cluster/import/files",
     "ctl/tests/commands/files",
     "chaos/fuzz/corpus/sheets",
+    "node/tests/console/exports-0.6.0",
     "node/tests/console/tables",
     *filter(None, [os.environ.get("MORE_SAMPLES")]),
 ]

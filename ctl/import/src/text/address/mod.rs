@@ -217,7 +217,10 @@ pub(crate) fn scan_for_addresses(text: &str) -> AddressScan {
             (copied, at) = (after, after);
             continue;
         }
-        let (length, mut end) = parse_prefix_length_at(text, end);
+        let (length, mut end) = length_in_generated_name(text, at..end, first).map_or_else(
+            || parse_prefix_length_at(text, end),
+            |(length, end)| (Some(length), end),
+        );
         let subnet = length.and_then(|length| Prefix::around(first, length));
         if let (Some(length), None) = (length, subnet) {
             scan.fault = Some(format!(
@@ -256,6 +259,24 @@ pub(crate) fn scan_for_addresses(text: &str) -> AddressScan {
         }
     }
     scan
+}
+
+/// The prefix length in a name that an import has generated, and the end of that length. `net-10.0.0.0-24` names a /24, and not
+/// the range up to 10.0.0.24. `at` is the place of the address `first` in the text.
+pub(crate) fn length_in_generated_name(
+    text: &str,
+    at: std::ops::Range<usize>,
+    first: Address,
+) -> Option<(u8, usize)> {
+    let before = text[..at.start].strip_suffix('-')?;
+    let word = before.rsplit(|it: char| !it.is_alphanumeric()).next()?;
+    let after = text[at.end..].strip_prefix('-')?;
+    let digits = after
+        .split(|it: char| !it.is_ascii_digit() && it != '.')
+        .next()?;
+    let block = Prefix::around(first, digits.parse().ok()?)?;
+    (matches!(word, "net" | "import") && block.first() == first)
+        .then(|| (block.length(), at.end + 1 + digits.len()))
 }
 
 /// Whether `A to B` after this text is an old and a new address, and no range.

@@ -157,7 +157,7 @@ async fn range_among_hosts_is_advised_to_rename_its_row() {
         &text("Current DHCP pool"),
         "",
         0,
-        &["name its row \"DHCP range\""],
+        &["write \"DHCP range\" in its cell of column \"Name\""],
     )
     .await;
     check(&text("DHCP range"), "", 0, &["would get the DHCP range"]).await;
@@ -177,6 +177,30 @@ async fn generated_name_is_not_a_range() {
     let text = "Subnet,Address,Name\n10.61.1.0/24,,net-10.61.1.0-24\n10.61.1.0/24,10.61.1.31,import-10.61.1.31-32\n";
     let found = check(text, "", 0, &[]).await;
     assert_eq!(found, ["10.61.1.0/24", "10.61.1.31/32"]);
+}
+
+#[tokio::test]
+async fn last_octets_in_a_heading_belong_to_the_network_of_their_section() {
+    let table =
+        "| Network | DHCP range |\n|---|---|\n| 10.61.0.0/24 | |\n| 10.62.0.0/24 | .100-.250 |\n";
+    let text = format!("{table}\n## LAN (10.61.0.0/24)\n\n### DHCP pool (.100-.200)\n");
+    for flags in ["", "--column title=reserved"] {
+        check(&text, flags, 1, &["10.61.0.100-10.61.0.200"]).await;
+    }
+    check(&text, "--column title=ignore", 0, &[]).await;
+    check(&text.replace("LAN (10.61", "Guests (10.62"), "", 0, &[]).await;
+}
+
+#[tokio::test]
+async fn gateway_that_is_read_as_its_rows_host_is_reported() {
+    let text = "Device,Default Gateway\npc1,10.66.0.1\n";
+    check(
+        text,
+        "",
+        0,
+        &["warning: ", "--column 'Default Gateway=gateway'"],
+    )
+    .await;
 }
 
 #[tokio::test]

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use ipam_types::name::Name;
+use ipam_types::prefix::Address;
 
 use super::assignment::Assignment;
 use super::bounds::shows_only_bounds;
-use super::entries::EntryDisposition;
+use super::entries::{Entries, EntryDisposition};
 use super::leasable::leasable_parts;
 use super::range_cells::range_columns;
 use super::row_addresses::{AddressRole, RowSkipReason};
@@ -17,11 +18,15 @@ use crate::facts::origin::SourceLine;
 use crate::grid::TableSource;
 use crate::inventory::pools::ImportPoolIndex;
 use crate::mapping::field::ColumnMeaning;
+use crate::mapping::network::TableNetwork;
 use crate::text::address::{self, AddressItem, AddressSpan};
 use crate::text::status_words::only_refers_to_address;
 
 /// The maximum number of addresses that a finding keeps. The command looks each of them up in the cluster.
 const EXAMPLE_ADDRESSES_MAX: usize = 50;
+/// The maximum number of lines of text in which the heading of a section is searched, which keeps a long text from taking
+/// quadratic time.
+const SECTION_LINES_MAX: usize = 50;
 
 /// Addresses of one column that would stay free.
 #[derive(Debug)]
@@ -172,9 +177,9 @@ fn find_left_free_in_cell(
     }
     let meaning = table.columns.meaning(column);
     let space = entries.tables.space_index_of_row(table, row);
+    let near = address_for_last_octets(entries, table, row);
     let row = table.row_number(row);
     let own = entries.of_row(row).first().map(|own| own.span);
-    let near = entries.nearest_entry(row).map(|near| near.span.first);
     let scanned = address::scan_for_addresses(&address::expand_octet_shorthand(cell, near));
     let is_prose = !scanned.has_only_addresses();
     for item in scanned.items {
@@ -233,6 +238,32 @@ fn find_left_free_in_cell(
     found
 }
 
+/// The address whose network completes the last octets in a row. For text outside the tables, a heading such as `LAN (10.0.0.0/24)`
+/// takes precedence over the tables before that heading.
+fn address_for_last_octets(
+    entries: &Entries,
+    table: &ClassifiedTable,
+    row: usize,
+) -> Option<Address> {
+    let entry = entries.nearest_entry(table.row_number(row));
+    let of_heading = (table.grid.origin == TableSource::Title).then(|| {
+        let line_above = entry
+            .map(|it| entries.tables.locate_row(it.row))
+            .map(|(table, row)| table.grid.line(row));
+        let line_above = line_above.filter(|it| *it <= table.grid.line(row));
+        let rows = (0..=row)
+            .rev()
+            .take(SECTION_LINES_MAX)
+            .take_while(|it| Some(table.grid.line(*it)) > line_above);
+        rows.flat_map(|it| table.grid.cells(it))
+            .find_map(TableNetwork::in_text)
+    });
+    of_heading
+        .flatten()
+        .map(|it| it.block.first())
+        .or(entry.map(|it| it.span.first))
+}
+
 /// Returns `None` unless an item is in a pool and would still be free after the import. Otherwise returns whether the files name
 /// that pool.
 fn stays_free_in_declared_pool(
@@ -289,10 +320,9 @@ fn may_leave_addresses_free(table: &ClassifiedTable, index: usize) -> bool {
     };
     match column.meaning {
         _ if table.is_native_column(index) || table.grid.origin == TableSource::FreeText => false,
-        ColumnMeaning::First
-        | ColumnMeaning::Last
-        | ColumnMeaning::Reserved
-        | ColumnMeaning::Gateway => false,
+        // Outside the tables, only whole addresses are reserved, and last octets are not.
+        ColumnMeaning::Reserved => table.grid.origin == TableSource::Title,
+        ColumnMeaning::First | ColumnMeaning::Last | ColumnMeaning::Gateway => false,
         ColumnMeaning::Address | ColumnMeaning::Other | ColumnMeaning::Unknown => true,
         // Windows' `ScopeId` is the address of the host's network, without a length.
         ColumnMeaning::Network => !column.heading.eq_ignore_ascii_case("ScopeId"),
@@ -317,8 +347,13 @@ fn new_left_free_finding(
             table.skipping_advice(&[table.grid.line(row)])
         )
     } else if is_fatal && table.grid.origin == TableSource::Title {
+        let remedy = if *meaning == ColumnMeaning::Reserved {
+            "Or write the addresses in full".to_owned()
+        } else {
+            format!("For single hosts, use {reserved}")
+        };
         format!(
-            "It is outside the tables. State gateways and ranges in a mapping, with network and pool. For single hosts, use {reserved}; to leave the rest free, {}",
+            "It is outside the tables. State gateways and ranges in a mapping, with network and pool. {remedy}; to leave the rest free, {}",
             table.setting_without_addresses(column)
         )
     } else if is_fatal {

@@ -14,6 +14,8 @@ use crate::inventory::pools::ImportPoolIndex;
 use crate::mapping::InUse;
 use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::read::native_format;
+use crate::text::status_words::STATIC_WORDS;
+use crate::text::words::heading_has_any_word;
 
 /// The note for a file of leases. The DHCP server goes on renewing the leases, so a claim that ended with its lease would free an
 /// address in use.
@@ -159,16 +161,25 @@ fn block_remark(
                 .map(|(_, it)| it);
             let source = entries.column_of(entry);
             // A field applies to a whole column, so it would turn the other rows' hosts into DHCP ranges too.
-            let remedy = if source.meaning == ColumnMeaning::Address {
-                "name its row \"DHCP range\""
-            } else {
-                "map it as dhcp-range, or dhcp-first and dhcp-last"
+            let title = [ColumnMeaning::Name, ColumnMeaning::Description]
+                .iter()
+                .find_map(|it| cells.with_meaning(it).next());
+            let remedy = match title.filter(|_| source.meaning == ColumnMeaning::Address) {
+                Some((at, _)) => format!(
+                    "write \"DHCP range\" in its cell of column {:?}",
+                    cells.column(at).heading
+                ),
+                None => "map it as dhcp-range, or dhcp-first and dhcp-last".to_owned(),
             };
             let mut texts = own.chain([source.heading.as_str()]);
-            let text = format!("is claimed, and is no DHCP range of its pool; for that, {remedy}");
-            texts
-                .any(|it| it.to_lowercase().contains("dhcp"))
-                .then_some(("dhcp", text))
+            let says_dhcp = texts.any(|it| it.to_lowercase().contains("dhcp"))
+                && !heading_has_any_word(cells.at(column), STATIC_WORDS);
+            says_dhcp.then(|| {
+                (
+                    "dhcp",
+                    format!("is claimed, and is no DHCP range of its pool; for that, {remedy}"),
+                )
+            })
         }
         _ => None,
     }

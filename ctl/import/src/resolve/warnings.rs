@@ -1,7 +1,7 @@
 //! Warns of tables whose words suggest more than the import reads from them. These cases do not stop the import, because the
 //! same words also occur in tables that are read correctly.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use ipam_types::prefix::Address;
 
@@ -12,6 +12,7 @@ use crate::facts::findings::Findings;
 use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
 use crate::mapping::field::ColumnMeaning;
 use crate::mapping::network::TableNetwork;
+use crate::mapping::vocabulary::guess_heading_meaning;
 use crate::text::status_words::{is_yes, says_only_dynamic};
 use crate::text::words::heading_has_any_word;
 
@@ -26,6 +27,7 @@ pub(super) fn layout_warnings(
         nested_domain_messages(&assignment.entries),
         missing_dhcp_range_messages(&assignment.entries, pools),
         network_heading_messages(assignment),
+        gateway_as_host_messages(&assignment.entries),
     ];
     messages
         .into_iter()
@@ -135,4 +137,24 @@ fn network_heading_messages(assignment: &Assignment) -> Vec<String> {
         }
     }
     found.into_messages()
+}
+
+/// Warns of each column that is headed as a gateway, and is read as the rows' own addresses because the table has no others.
+fn gateway_as_host_messages(entries: &Entries) -> Vec<String> {
+    let (mut messages, mut seen) = (Vec::new(), HashSet::new());
+    for entry in entries.all.iter().filter(|it| it.role == AddressRole::Host) {
+        let column = entries.column_of(entry);
+        if seen.insert((entries.tables.table_index(entry.row), entry.column))
+            && !column.is_literal
+            && guess_heading_meaning(&column.heading) == ColumnMeaning::Gateway
+        {
+            let setting = entries
+                .tables
+                .table_of(entry.row)
+                .column_setting(entry.column as usize, "gateway");
+            let at = entries.tables.location(entry.row).at();
+            messages.push(format!("{at}: {} is read as the address of its row's host; if that host only uses it as its gateway, use {setting}", entry.span));
+        }
+    }
+    messages
 }

@@ -130,7 +130,7 @@ function planPools(rows, { networks, byName }, options) {
     const blocks = blocksOf(row).flatMap((block) => block ?? []);
     const [block] = blocks;
     if (!block || !body.name || blocks.length < blocksOf(row).length) {
-      settle(row, "unclear", "It needs a name, and CIDRs without host bits.");
+      settle(row, "unclear", "It needs a name, and networks without host bits.");
       continue;
     }
     const parent = byName.get(body.parent);

@@ -5,5 +5,6 @@ pub(crate) mod allocations;
 pub(crate) mod claims;
 pub(crate) mod dhcp_ranges;
 pub(crate) mod loader;
+pub(crate) mod pool_block;
 pub(crate) mod pools;
 pub(crate) mod support;

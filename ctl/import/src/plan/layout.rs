@@ -10,7 +10,8 @@ use ipam_types::prefix::Prefix;
 
 use crate::facts::origin::{Origin, SourceLine};
 use crate::facts::{Fact, Network, StatedVlan, Subject, Subnet, stated_blocks};
-use crate::inventory::pools::{ImportPoolIndex, PoolBlock, enclosing_blocks};
+use crate::inventory::pool_block::PoolBlock;
+use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
 use crate::text::sanitize_names::dashed_cidr;
 
 /// The place of a subnet.

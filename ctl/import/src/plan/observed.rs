@@ -17,7 +17,8 @@ use crate::facts::servers::ServerFacts;
 use crate::facts::skip_reason::SkipReason;
 use crate::facts::{Fact, Item, Network, ReservedFor, SpaceHint, Subject, drop_exported_status};
 use crate::inventory::claims::labelled_macs;
-use crate::inventory::pools::{ImportPoolIndex, PoolFact, enclosing_blocks};
+use crate::inventory::pool_block::PoolFact;
+use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
 use crate::text::address::{AddressSpan, is_special_use_address};
 
 /// An address that a file shows in use.

@@ -10,7 +10,8 @@ use super::row_addresses::{AddressRole, RowSkipReason};
 use super::tables::ImportTables;
 use crate::facts::skip_reason::SkipReason;
 use crate::grid::TableSource;
-use crate::inventory::pools::{ImportPoolIndex, PoolBlock};
+use crate::inventory::pool_block::PoolBlock;
+use crate::inventory::pools::ImportPoolIndex;
 use crate::mapping::field::Usage;
 use crate::text::address::AddressSpan;
 

@@ -14,9 +14,8 @@ use super::entries::{AddressEntry, Entries};
 use super::row_addresses::AddressRole;
 use crate::args::Task;
 use crate::facts::findings::Findings;
-use crate::inventory::pools::{
-    ImportPoolIndex, PoolBlock, PoolFact, enclosing_blocks, is_host_address,
-};
+use crate::inventory::pool_block::{PoolBlock, PoolFact};
+use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks, is_host_address};
 use crate::mapping::field::ColumnMeaning;
 use crate::text::sanitize_names::{dashed_cidr, has_foreign_letters, sanitize_name};
 

@@ -9,7 +9,8 @@ use ipam_types::command::{FormerUse, Range};
 use ipam_types::prefix::{Address, Prefix, address_number, address_of_number};
 
 use crate::facts::skip_reason::SkipReason;
-use crate::inventory::pools::{PoolBlock, routers_of};
+use crate::inventory::pool_block::PoolBlock;
+use crate::inventory::pools::routers_of;
 
 /// The reason why a pool or a claim is not created.
 #[derive(Debug, Clone)]

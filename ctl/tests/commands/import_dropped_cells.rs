@@ -204,6 +204,37 @@ async fn gateway_that_is_read_as_its_rows_host_is_reported() {
 }
 
 #[tokio::test]
+async fn range_in_two_columns_needs_both_ends() {
+    let sheet = |headings, ends| {
+        format!("Subnet,{headings}\n10.61.0.0/24,10.61.0.10,10.61.0.20\n10.62.0.0/24,{ends}\n")
+    };
+    for (headings, ends) in [
+        ("DHCP Start,DHCP End", ",10.62.0.200"),
+        ("DHCP Start,DHCP End", "10.62.0.100,"),
+        ("Start,End", ",10.62.0.200"),
+    ] {
+        check(&sheet(headings, ends), "", 1, &["line 3", "only one end"]).await;
+    }
+    // A list of ranges may give a single address no end.
+    for (headings, ends) in [("Start,End", "10.62.0.100,"), ("DHCP Start,DHCP End", ",")] {
+        check(&sheet(headings, ends), "", 0, &[]).await;
+    }
+}
+
+#[tokio::test]
+async fn devices_at_the_ends_of_a_network_are_not_its_bounds() {
+    let sheet = |headings| format!("Subnet,{headings}\n10.61.0.0/24,10.61.0.1,10.61.0.254\n");
+    check(&sheet("Switch,Firewall"), "", 1, &["would stay free"]).await;
+    let advice = ["warning: ", "--column 'Nord=reserved'"];
+    check(&sheet("Nord,Sud"), "", 0, &advice).await;
+    let flags = "--column Nord=reserved --column Sud=reserved";
+    let [_, claims] = check(&sheet("Nord,Sud"), flags, 0, &[]).await;
+    assert_eq!(claims, "10.61.0.1/32 10.61.0.254/32");
+    let (outcome, _) = dry_run(&[], &sheet("First host,Last host"), "").await;
+    assert!(!outcome.stderr.contains("warning"), "{}", outcome.stderr);
+}
+
+#[tokio::test]
 async fn one_missing_mask_stops_at_its_line() {
     let text = "north,10.66.0.0,23\nsouth,10.66.2.0,23\neast,10.66.4.0,24\nwest,10.66.8.0,22\nannex,10.66.12.0,24\nplanned,10.66.16.0,\n";
     check(

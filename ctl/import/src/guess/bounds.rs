@@ -14,6 +14,8 @@ use crate::text::words::heading_has_any_word;
 
 /// The number of columns of networks that are compared with each other.
 const NETWORK_COLUMNS_MAX: usize = 8;
+/// Words in a heading for the devices that often have the first or last address of a network.
+const DEVICE_WORDS: &str = "switch sw svi firewall fw router vip hsrp vrrp server";
 
 impl ClassifiedColumns {
     /// Finds the columns of network addresses, and of first and last usable addresses, by their values.
@@ -79,7 +81,10 @@ impl ClassifiedColumns {
             let column = &self.columns[*at];
             let is_usable = column.meaning == Reference
                 && heading_has_any_word(&column.heading, "usable useable assignable");
+            let is_device =
+                column.meaning == Other && heading_has_any_word(&column.heading, DEVICE_WORDS);
             *at != networks
+                && !is_device
                 && !column.content.has_only_networks()
                 && column.basis != ClassificationBasis::Flag
                 && (is_usable || matches!(column.meaning, Other | First | Last))

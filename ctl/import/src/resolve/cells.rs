@@ -540,5 +540,15 @@ fn parse_range_cells(
     } else {
         "-"
     };
-    cells.parse_addresses(column, &format!("{first}{dash}{last}"), takes_mask)
+    let items = cells.parse_addresses(column, &format!("{first}{dash}{last}"), takes_mask)?;
+    // A list of ranges may give a single address no end, but a DHCP range is hardly a single address.
+    let is_open =
+        first.is_empty() || (last.is_empty() && cells.column(column).usage == Usage::Dhcp);
+    if is_open && matches!(items[..], [AddressItem::Host(..)]) && cells.table.is_hand_written() {
+        return Err(RowFault::new(
+            column,
+            format!("{first}{last} is only one end of a range"),
+        ));
+    }
+    Ok(items)
 }

@@ -353,7 +353,7 @@ fn new_left_free_finding(
             format!("For single hosts, use {reserved}")
         };
         format!(
-            "It is outside the tables. State gateways and ranges in a mapping, with network and pool. {remedy}; to leave the rest free, {}",
+            "It is outside the tables. For a gateway or range, add a [[table]] to a mapping, with file, network and, for example, pool = {{ dhcp-range = \".100-.199\" }}. {remedy}; to leave the rest free, {}",
             table.setting_without_addresses(column)
         )
     } else if is_fatal {

@@ -10,7 +10,7 @@ use super::entries::Entries;
 use super::row_addresses::AddressRole;
 use crate::facts::findings::Findings;
 use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
-use crate::mapping::field::ColumnMeaning;
+use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::mapping::network::TableNetwork;
 use crate::mapping::vocabulary::guess_heading_meaning;
 use crate::text::status_words::{is_yes, says_only_dynamic};
@@ -28,6 +28,7 @@ pub(super) fn layout_warnings(
         missing_dhcp_range_messages(&assignment.entries, pools),
         network_heading_messages(assignment),
         gateway_as_host_messages(&assignment.entries),
+        guessed_bounds_messages(assignment),
     ];
     messages
         .into_iter()
@@ -154,6 +155,31 @@ fn gateway_as_host_messages(entries: &Entries) -> Vec<String> {
                 .column_setting(entry.column as usize, "gateway");
             let at = entries.tables.location(entry.row).at();
             messages.push(format!("{at}: {} is read as the address of its row's host; if that host only uses it as its gateway, use {setting}", entry.span));
+        }
+    }
+    messages
+}
+
+/// Warns of two columns that are taken for the bounds of their networks only because of their values. They may be two devices.
+fn guessed_bounds_messages(assignment: &Assignment) -> Vec<String> {
+    let (entries, mut messages) = (&assignment.entries, Vec::new());
+    for table in entries.tables.all.iter().filter(|it| it.grid.len() > 0) {
+        let own = entries.of_row(table.row_number(0));
+        for &(first, last) in &table.columns.pairs {
+            let is_guessed = [first, last]
+                .map(|at| &table.columns.columns[at])
+                .iter()
+                .all(|it| {
+                    it.usage == Usage::Plain
+                        && !it.is_literal
+                        && it.content.addresses > 0
+                        && guess_heading_meaning(&it.heading) == ColumnMeaning::Other
+                });
+            if is_guessed && own.iter().all(|it| it.column as usize != first) {
+                let [one, other] = [first, last].map(|at| table.column_setting(at, "reserved"));
+                let [first, last] = [first, last].map(|at| table.grid.flag_name(at));
+                messages.push(format!("{}: the columns {first:?} and {last:?} are read as the bounds of their networks, so their addresses stay free; if devices have them, use {one} and {other}", table.grid.file));
+            }
         }
     }
     messages

@@ -94,6 +94,19 @@ def test_a_host_gets_both_addresses_or_neither(visit: Visit, cluster: Cluster, t
     assert set(claims()) == {"quicker", "web", "web-fd00:1::3"}
 
 
+def test_a_known_host_gets_no_second_address_in_the_proposed_subnet(visit, cluster, tenant, claims):
+    cluster.request("POST", f"tenants/{tenant}/claims", {"name": "anna", "pool": "office"})
+    page = visit(f"{tenant}/pools/six", "user")
+    dialog = page.get_by_role("dialog")
+    press(page, "Add a host")
+    fill(dialog, Name="anna")
+    expect(dialog.get_by_label("IPv4 subnet")).to_have_accessible_description(re.compile("anna already has 10.1.0."))
+    dialog.get_by_label("IPv4 subnet").select_option("")
+    press(dialog, "Add host")
+    expect(dialog).to_be_hidden()
+    assert sorted(it["status"]["pool"] for it in claims().values()) == ["office", "six"]
+
+
 def test_imported_hosts_show_both_addresses(visit: Visit, cluster: Cluster, tenant: str, claims: Claims, tmp_path: Path) -> None:
     rows = [
         "Hostname,IPv4,IPv6,MAC",

@@ -161,6 +161,10 @@ async function hostRequest(tenant, pool, form) {
   // Alone, each claim is refused at its own field.
   const one = await firstRequest(tenant, first, values);
   if (!other) return one;
+  if (one.existing?.status.pool === other.pool.name) {
+    const address = ip.short(one.existing.status.allocatedCIDR);
+    throw refusal("otherPool", `${values.name} already has ${address} in this subnet. Choose None.`);
+  }
   const two = await secondRequest(tenant, other, values);
   const operations = [one, two].map(({ body }) => ({ createClaim: body }));
   const command = `${one.command} && ${two.command}`;
@@ -319,7 +323,7 @@ async function firstRequest(tenant, placement, values) {
   const request = claimRequest(tenant, placement.pool.name, values, placement.block);
   try {
     await dryRun(request);
-    return { ...request, isOtherDevice: false };
+    return { ...request, isOtherDevice: false, existing: undefined };
   } catch (error) {
     if (!NAME.codes?.includes(problemOf(error).code)) throw atAddress(error, "cidr");
     /** @type {Claim} */
@@ -332,7 +336,7 @@ async function firstRequest(tenant, placement, values) {
     if (existing.status.pool === placement.pool.name) throw error;
     const isOtherDevice = poolOf(existing.status.pool)?.status.space !== placement.pool.status.space;
     const further = await furtherRequest(tenant, placement, values).catch((error) => Promise.reject(atAddress(error, "cidr")));
-    return { ...further, isOtherDevice };
+    return { ...further, isOtherDevice, existing };
   }
 }
 

@@ -17,7 +17,6 @@ DIRECTORIES = [
     "cluster-tests/tests/cluster/import/files",
     "ctl/tests/commands/files",
     "chaos/fuzz/corpus/sheets",
-    "node/tests/console/exports-0.6.0",
     "node/tests/console/tables",
     *filter(None, [os.environ.get("MORE_SAMPLES")]),
 ]
@@ -69,6 +68,8 @@ def guide_examples(directory: Path) -> list[Path]:
 @pytest.mark.parametrize("pools", [pytest.param([], marks=pytest.mark.smoke, id="empty"), pytest.param(POOLS, id="with pools")])
 def test_every_sample_has_one_result(visit, cluster, tenant, tmp_path, pools):
     samples = sorted(file for it in DIRECTORIES for file in (ROOT / it).rglob("*") if file.is_file()) + guide_examples(tmp_path)
+    # These exports have other names for the networks of POOLS, which the console offers to rename, and ipamctl refuses.
+    samples += [] if pools else sorted((ROOT / "node/tests/console/exports-0.6.0").iterdir())
     comparison = Comparison(cluster, visit(tenant), pools)
     for file in samples:
         comparison.add(file)
@@ -84,6 +85,7 @@ def test_every_sample_has_one_result(visit, cluster, tenant, tmp_path, pools):
         "Subnet,Name,Lease range\n10.1.8.0/24,a,from 100 to 199",
         "Subnet,Name,Note\n10.1.8.0/24,a,DHCP 100-199",
         "Subnet,Name\n10.1.8.0/24,net-10.1.8.0-24",
+        "Name,First IP,Last IP\na,10.1.0.10,10.1.0.20\nb,,10.1.0.200",
         "IP,Mask,Name\n10.1.8.0,24,a\n10.1.9.0,,b\n10.1.10.0,24,c",
         "IP,Width,Name\n10.1.8.0,24,a\n10.1.9.0,24,b\n10.1.10.0,25,c",
         "Subnet,Unit,Name\n10.1.8.0/24,,\n,15,a.example.org\n,17,b.example.org",

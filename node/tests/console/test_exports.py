@@ -149,3 +149,23 @@ def test_a_new_host_outside_the_subnet_that_its_row_names_is_unclear(visit, site
     (tmp_path / "hosts.csv").write_text("CIDR,Name,Pool\n10.1.1.77,camera,office\n")
     states = console_import(visit(site), site, [tmp_path / "hosts.csv"])
     assert states == {"unclear": ["2: The row names office, but its address is in lab."]}
+
+
+def test_one_file_renames_a_site_and_edits_what_is_in_it(visit, cluster, site, tmp_path):
+    page = visit(f"{site}/subnets?site=berlin")
+    renames = ('/16","berlin"', '/16","hq"'), ('/24","office"', '/24","desks"')
+    file = edit(export(page, tmp_path), *renames, ("0.2-10.1.0.19", "0.2-10.1.0.9"), ('"R1"', '"R7"'))
+    file.write_text(file.read_text().replace('"10.1.1.0/24",', '10.1.30.0/24,guests,berlin\n"10.1.1.0/24",'))
+    dialog = preview(page, file)
+    expect(dialog.locator("tr", has_text="guests")).to_contain_text("Usable only")
+    states = console_import(page, site, [file], updates=True)
+    assert states.keys() == {"added", "updated", "unchanged"}, states
+    subnets = pools(cluster, site)
+    assert (subnets["desks"]["exclude"], subnets["guests"]["parent"]) == (["10.1.0.2-10.1.0.9"], "hq")
+    assert console_import(page, site, [file], updates=True).keys() == {"unchanged"}
+
+
+def test_a_changed_subnet_without_a_changed_address_is_pointed_out(visit, site, tmp_path):
+    page = visit(f"{site}/subnets?site=berlin")
+    (tmp_path / "hosts.csv").write_text("CIDR,Name,Pool\n10.1.0.40,pc,lab\n")
+    expect(preview(page, tmp_path / "hosts.csv")).to_contain_text("The row names lab, but its address is in office.")

@@ -72,7 +72,10 @@ export async function checkRows(tenant, rows, updates, isLatest) {
   const listed = new Set(rows.flatMap(({ body, network }) => (network ? [] : [body.name, `${body.pool} ${body.cidr}`])));
   for (const some of inParts(claims.filter((row) => followHolder(row) && row.body.cidr)))
     if (isLatest()) await checkClaims(tenant, some, listed, updates);
-  for (const row of claims) if (row.misplacement && row.state === "new") settle(row, "unclear", row.misplacement);
+  for (const row of claims) {
+    if (row.misplacement && row.state === "new") settle(row, "unclear", row.misplacement);
+    if (row.misplacement && row.state === "unchanged") row.notes.push(row.misplacement);
+  }
   for (const row of rows.filter((it) => updates && it.state === "different" && it.update)) {
     try {
       if (isLatest()) await sendUpdate(tenant, settle(row, "outdated"), DRY_RUN);
@@ -150,7 +153,10 @@ function blocksIn(text) {
 function byKind(rows) {
   const pending = rows.filter((row) => isPending(row) && !row.update);
   return {
-    outdated: rows.filter((row) => isPending(row) && row.update),
+    // The innermost rows come first, because an edit of a pool changes the revisions of the pools in it.
+    outdated: rows
+      .filter((row) => isPending(row) && row.update)
+      .sort((one, other) => lineageOf(other.inside).length - lineageOf(one.inside).length),
     pools: pending.filter(({ network }) => network).sort(creationOrder),
     ranges: pending.filter(({ kind }) => kind === "DHCP range"),
     claims: pending.filter(({ kind }) => kind === "host" || kind === "block" || kind === "reservation"),

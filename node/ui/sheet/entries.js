@@ -140,6 +140,7 @@ function readAddresses(sheet, cells) {
   const length = readMask(mask);
   if (mask && !(Number(length) <= 128)) return unclear(`"${mask}" is not a mask.`);
   const range = [...new Set([...texts(cells, "first"), ...texts(cells, "last")])].join("-");
+  if (range && texts(cells, "first").length === 0) return unclear(`"${range}" is only one end of a range.`);
   const written = [[...texts(cells, "cidr"), range].filter(Boolean), texts(cells, "network")];
   const all = written.flat();
   const unread = all.find((text) => !isAddresses(text) && (ATTEMPT.test(text) || mentionsIn(text)[0] || all.some(isAddresses)));
@@ -192,7 +193,7 @@ function findUnusedAddress(sheet, cells, { spans, blocks }) {
     if (isChosen || meaning === "mask" || ADDRESS_MEANINGS.includes(meaning)) continue;
     if (/^dns|^nameserver/.test(plain(title)) && meaning === "unused" && isAddresses(text)) continue;
     if (meaningOf(title) === "broadcast" && text === broadcast) continue;
-    // Generated names repeat the row's own address. In other sheets than exports, net-10.0.0.0-24 may end in a range.
+    // Generated names repeat the row's own address. Outside an export, ipamctl may read a column of such names as networks.
     const isOwn = (/** @type {string} */ it) =>
       text.endsWith(`-${it}`) || (isOldExport(sheet) && new RegExp(`^(net|import)-${it}-\\d+$`).test(text));
     const mention = mentionsIn(text).find((it) => !(firsts.some((first) => ip.address(first) === it) && isOwn(it)));

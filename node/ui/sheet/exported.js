@@ -133,6 +133,7 @@ function planPools(rows, { networks, byName }, options) {
       settle(row, "unclear", "It needs a name, and networks without host bits.");
       continue;
     }
+    dropImpliedSizes(row, widest(row), block.bits);
     const parent = byName.get(body.parent);
     const space = parent?.space ?? body.space ?? "default";
     const around = networks.around(space, block);
@@ -155,6 +156,9 @@ function planPools(rows, { networks, byName }, options) {
     Object.assign(row, { kind: shared.isSite ? "site" : "subnet", network: added[0], inside: parent });
     if (added[0]) byName.set(body.name, added[0]);
     if (parent?.row) parent.row.kind = "site";
+    const hasEnds = body.usableOnly || body.allAddresses || body.gateway || body.resolvedCidrs || parent?.pool?.gateway;
+    if (!shared.isSite && !hasEnds && body.parent && block.bits === 32 && block.length < 31)
+      row.notes.push("Hosts can get its network and broadcast addresses. To prevent that, set Usable only to true.");
     if (body.parent) {
       const isOne = body.cidrs.length === 1 && typeof body.cidrs[0] === "string";
       Object.assign(body, { space: undefined, parent: poolRef(body.parent) }, isOne && { cidr: body.cidrs[0], cidrs: undefined });
@@ -162,6 +166,8 @@ function planPools(rows, { networks, byName }, options) {
   }
   for (const [row, pool] of existing) {
     const { cells } = row;
+    // An added row may leave the VRF to its site.
+    if (!cells.space) delete cells.space;
     // A renamed pool keeps its old name as an alias.
     const parent = "parent" in cells && { parent: byName.get(cells.parent)?.name ?? cells.parent };
     const name = byName.get(cells.name)?.pool?.status.aliases?.some((it) => it.name === cells.name) ? pool.name : cells.name;
@@ -174,6 +180,18 @@ function planPools(rows, { networks, byName }, options) {
     networks,
     existing.map(([row]) => row),
   );
+}
+
+/**
+ * Removes the size limits that follow from a pool's blocks, as `ipamctl import` does. The exports of 0.6.0 state them, but a
+ * stored limit would not follow a later resize.
+ * @type {(row: ExportedRow, widest: number, bits: number) => void}
+ */
+function dropImpliedSizes({ body, cells }, widest, bits) {
+  const hasAnyMax = body.maxPrefixLength === bits;
+  const implied = { minPrefixLength: widest, ...(hasAnyMax && { maxPrefixLength: bits, defaultPrefixLength: bits }) };
+  for (const [field, value] of Object.entries(implied))
+    for (const values of [body, cells]) if (values[field] === value) delete values[field];
 }
 
 /** @type {(row: ExportedRow, tree: Tree) => void} */

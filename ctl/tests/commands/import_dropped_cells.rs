@@ -105,6 +105,12 @@ async fn lists_and_other_numbers_are_no_range() {
             "--column DHCP=reserved",
             "10.61.0.128/26",
         ),
+        (
+            "Reserved",
+            "pc-00:04:00:f6:06:25-10.61.0.5,tv-00:04:00:f6:06:07-10.61.0.9",
+            "--column Reserved=reserved",
+            "10.61.0.5/32 10.61.0.9/32",
+        ),
         ("DHCP", "DHCPv4 and DHCPv6", "", ""),
         ("DHCP", "10.61.0.1 (vmnet8)", "", ""),
         ("DHCP", "10.61.0.1 (router 2)", "", ""),
@@ -232,6 +238,27 @@ async fn devices_at_the_ends_of_a_network_are_not_its_bounds() {
     assert_eq!(claims, "10.61.0.1/32 10.61.0.254/32");
     let (outcome, _) = dry_run(&[], &sheet("First host,Last host"), "").await;
     assert!(!outcome.stderr.contains("warning"), "{}", outcome.stderr);
+}
+
+#[tokio::test]
+async fn scope_of_a_dhcp_server_without_a_dhcp_range_is_reported() {
+    let text = "Pool,Excluded\n10.61.0.0/24,.1 - .10\n";
+    check(
+        text,
+        "",
+        0,
+        &["warning: ", "10.61.0.0/24 seems to use DHCP"],
+    )
+    .await;
+    let text =
+        "ScopeId,SubnetMask,StartRange,EndRange\n10.61.0.0,255.255.255.0,10.61.0.10,10.61.0.99\n";
+    check(
+        text,
+        "",
+        0,
+        &["is no DHCP range", "dhcp-first and dhcp-last"],
+    )
+    .await;
 }
 
 #[tokio::test]

@@ -135,8 +135,9 @@ pub(super) fn read_network_cell(
             (_, [_]) => return Err(RowFault::without_length(column, cell)),
             (_, several) => {
                 let blocks = joined(several).replace(',', ", ");
-                let text =
-                    format!("{cell} is not a single network: write a row for each of {blocks}");
+                let text = format!(
+                    "{cell} is not a single network: if it has hosts, write a row for each with /32, and otherwise for each of {blocks}"
+                );
                 return Err(RowFault::new(column, text));
             }
         };

@@ -140,7 +140,7 @@ impl RangeColumn {
             .iter()
             .find(|it| it.span.first.is_ipv4())
             .or(entries.nearest_entry(row))?;
-        let text = self.text(cells);
+        let text = without_joined_macs(self.text(cells));
         let words = text.split(' ').filter(|word| {
             let word = word.trim_matches([',', ';', '(', ')']);
             !is_date_or_time(word) && !is_mac(word)
@@ -179,4 +179,22 @@ impl RangeColumn {
             !is_read(*span) && !pools.is_dhcp_range(name, *span) && free.any(is_free)
         })
     }
+}
+
+/// Replaces the MAC addresses in a text. In `NAME-MAC-ADDRESS`, the last byte would look like the beginning of a range.
+fn without_joined_macs(mut text: String) -> String {
+    const MAC_LENGTH: usize = "00:00:00:00:00:00".len();
+    let is_part = |it: char| it == ':' || it.is_ascii_hexdigit();
+    for start in 0..text.len() {
+        let end = start + MAC_LENGTH;
+        if text
+            .get(start..end)
+            .is_some_and(|it| it.contains(':') && is_mac(it))
+            && !text[..start].ends_with(is_part)
+            && !text[end..].starts_with(is_part)
+        {
+            text.replace_range(start..end, &format!("{:,^MAC_LENGTH$}", "MAC"));
+        }
+    }
+    text
 }

@@ -172,7 +172,10 @@ fn block_remark(
                 None => "map it as dhcp-range, or dhcp-first and dhcp-last".to_owned(),
             };
             let mut texts = own.chain([source.heading.as_str()]);
-            let says_dhcp = texts.any(|it| it.to_lowercase().contains("dhcp"))
+            let is_scope = source.meaning == ColumnMeaning::First
+                && !heading_has_any_word(&source.heading, "exclu reserv")
+                && table.grid.has_heading_with("scope");
+            let says_dhcp = (is_scope || texts.any(|it| it.to_lowercase().contains("dhcp")))
                 && !heading_has_any_word(cells.at(column), STATIC_WORDS);
             says_dhcp.then(|| {
                 (

@@ -90,14 +90,18 @@ fn missing_dhcp_range_messages(entries: &Entries, pools: &ImportPoolIndex) -> Ve
             .of_row(entry.row)
             .iter()
             .any(|it| matches!(it.role, AddressRole::Range | AddressRole::Reserved));
+        // A DHCP server may describe its pool as a network with exclusions.
+        let is_scope = heading_has_any_word(&entries.column_of(entry).heading, "pool scope")
+            && cells
+                .non_empty()
+                .any(|(at, _)| heading_has_any_word(&cells.column(at).heading, "exclu"));
         if cells.table.is_hand_written()
             && entry.span.first.is_ipv4()
-            && !has_range
-            && cells.non_empty().any(says_dhcp)
+            && (is_scope || (!has_range && cells.non_empty().any(says_dhcp)))
             && !pools.overlaps_dhcp_range(entries.space_of(entry), entry.span)
         {
             found.add(entries.tables.table_index(entry.row), entries.tables.location(entry.row), || {
-                format!("{} uses DHCP, but its row has no range, so ipamd may allocate leased addresses; set the range with 'ipamctl pool edit --dhcp-range'", entry.span)
+                format!("{} seems to use DHCP, but gets no DHCP range, so ipamd may allocate leased addresses; set the range with 'ipamctl pool edit --dhcp-range'", entry.span)
             });
         }
     }

@@ -162,7 +162,7 @@ fn range_becomes_claim_or_pool_depending_on_column() {
     check_table_import(
         "Subnet,Comment\n10.42.0.0-10.42.0.255,Lab\n10.43.0.0-10.43.0.99,odd\n",
         &expect![[r#"
-            stop: f, line 3: 10.43.0.0-10.43.0.99 is not a single network: write a row for each of 10.43.0.0/26, 10.43.0.64/27, 10.43.0.96/30. Correct or delete the row, or use skip-rows = [3] in a mapping
+            stop: f, line 3: 10.43.0.0-10.43.0.99 is not a single network: if it has hosts, write a row for each with /32, and otherwise for each of 10.43.0.0/26, 10.43.0.64/27, 10.43.0.96/30. Correct or delete the row, or use skip-rows = [3] in a mapping
             2 pool {"cidrs":["10.42.0.0/24"],"description":"Lab","name":"net-10.42.0.0-24","usableOnly":true}"#]],
     );
 }

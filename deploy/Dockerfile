@@ -1,6 +1,6 @@
 # The whole image from its source, with Docker alone: docker build -f deploy/Dockerfile -t ipamd .
 # deploy/build-image makes the last stage from programs that were built outside.
-FROM rust:1.95.0-slim-bookworm AS files
+FROM rust:1.100.1-slim-bookworm AS files
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install -y --no-install-recommends musl-tools \

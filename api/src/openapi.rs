@@ -377,7 +377,7 @@ mod tests {
     fn every_field_has_a_description() {
         fn assert_described(schema: &Value, name: &str) {
             for (field, property) in schema["properties"].as_object().into_iter().flatten() {
-                let forms = [property, &property["oneOf"][1]];
+                let forms = [property, &property["oneOf"][0]];
                 assert!(
                     forms.iter().any(|form| form["description"].is_string()),
                     "{name}.{field}"

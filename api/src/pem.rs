@@ -32,7 +32,7 @@ pub fn normalized(file: &[u8]) -> Vec<u8> {
     let text = text.replace("----------BEGIN", "-----\n-----BEGIN");
     let lines = text.split(['\n', '\r']).map(str::trim);
     let lines = lines.filter(|line| !line.is_empty());
-    lines.flat_map(|line| line.bytes().chain([b'\n'])).collect()
+    lines.flat_map(|line| line.bytes().chain(*b"\n")).collect()
 }
 
 /// Why a [`normalized`] file cannot be parsed, if its format says so.

@@ -11,7 +11,7 @@ use raft_store::env::sim::SimFs;
 use raft_store::env::{File, Fs};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::disk::{AppendFile, Disk};
 use crate::files::{cluster_dir, has_valid_checksum_on, list_files_on};

@@ -1,11 +1,12 @@
 //! Random histories of a writer with crashes, read back whole, torn and damaged.
 
+use std::assert_matches;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 
@@ -182,7 +183,7 @@ fn a_cluster_has_one_writer_and_keeps_its_files_when_another_prunes() {
     let history = History::random(root.path(), &mut StdRng::seed_from_u64(1));
     let before = history.files();
     let second = BackupWriter::open(root.path(), CLUSTER);
-    assert!(matches!(second, Err(BackupDirError::Locked(_))));
+    assert_matches!(second, Err(BackupDirError::Locked(_)));
     let mut other = BackupWriter::open(root.path(), 8).unwrap();
     fs::write(other.partial_path(), "").unwrap();
     other.add_full(1, START_MS * 2, 0).unwrap();

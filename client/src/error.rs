@@ -106,7 +106,7 @@ pub(crate) enum AttemptFailure {
 /// A node that answers with an unacceptable certificate was reached, so the message says that instead.
 fn describe_connection_error(error: &(dyn std::error::Error + 'static)) -> String {
     let causes = std::iter::successors(Some(error), |cause| cause.source());
-    let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+    let cause = causes.last().map_or_default(ToString::to_string);
     match api::pem::explain(&cause) {
         Some(explanation) => format!("the node's certificate was refused: {explanation}"),
         None if cause.contains("invalid peer certificate") => {

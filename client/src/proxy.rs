@@ -26,7 +26,7 @@ fn is_exception(proxy: &Proxy, target: &str) -> bool {
     target.parse().is_ok_and(|target| {
         // The matcher needs some proxy, but only its decision is used.
         let matcher = Matcher::builder().all("http://proxy.invalid");
-        let matcher = matcher.no(proxy.exceptions_for(&target)).build();
+        let matcher = matcher.no(proxy.exceptions_for(&target)).build_lossy();
         matcher.intercept(&target).is_none()
     })
 }

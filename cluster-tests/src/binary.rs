@@ -96,13 +96,7 @@ impl WorkspaceBinary {
             return Ok(PathBuf::from(named));
         }
         let own = std::env::current_exe().context("the path of this binary")?;
-        let folder = own.parent().context("the directory of this binary")?;
-        // Test binaries are in target/<profile>/deps, other binaries in target/<profile>.
-        let profile = if folder.ends_with("deps") {
-            folder.parent().context("the folder of the profile")?
-        } else {
-            folder
-        };
+        let profile = profile_directory(&own).context("the directory of this binary")?;
         let binary = profile.join(self.name);
         let root = Path::new(env!("CARGO_MANIFEST_DIR"))
             .parent()
@@ -154,6 +148,15 @@ impl WorkspaceBinary {
         let status = cargo.status().with_context(command)?;
         ensure!(status.success(), "{}: {status}", command());
         Ok(())
+    }
+}
+
+/// The directory `target/PROFILE` of an executable. Test programs are in `build/PACKAGE/HASH/out` below it.
+fn profile_directory(executable: &Path) -> Option<&Path> {
+    let folder = executable.parent()?;
+    match folder.ancestors().nth(3) {
+        Some(build) if folder.ends_with("out") && build.ends_with("build") => build.parent(),
+        _ => Some(folder),
     }
 }
 

@@ -266,11 +266,7 @@ pub(crate) async fn find_allocation_by_dry_run(
 /// The error for a network whose gateway a pod holds.
 pub(crate) fn gateway_taken_error(network: &str, held: &Allocation) -> CniError {
     let (gateway, space) = (held.cidr.0.first(), &held.space);
-    let owner = held
-        .owner
-        .as_ref()
-        .map(ToString::to_string)
-        .unwrap_or_default();
+    let owner = held.owner.as_ref().map_or_default(ToString::to_string);
     let message =
         format!("the gateway {gateway} of network {network} is allocated to the pod {owner}");
     CniError::new(CniErrorCode::TryAgain, message).with_details(format!(

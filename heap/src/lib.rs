@@ -59,10 +59,6 @@ unsafe impl GlobalAlloc for Heap {
 
 /// Returns freed memory to the operating system, as far as the allocator can.
 pub fn trim() {
-    unsafe extern "C" {
-        /// From `mimalloc.h`; the crate `mimalloc` links the library.
-        safe fn mi_collect(force: bool);
-    }
     if uses_system_allocator() {
         // SAFETY: the function has no preconditions.
         #[cfg(target_env = "gnu")]
@@ -70,7 +66,7 @@ pub fn trim() {
             libc::malloc_trim(0);
         }
     } else {
-        mi_collect(true);
+        mimalloc::collect(true);
     }
 }
 
@@ -78,14 +74,9 @@ pub fn trim() {
 ///
 /// mimalloc otherwise keeps freed memory for a second, which under load amounts to 50 MiB.
 pub fn economize() {
-    /// `mi_option_purge_delay` in `mimalloc.h`, which keeps the numbers of its options.
-    const MIMALLOC_PURGE_DELAY_OPTION: libc::c_int = 15;
-    unsafe extern "C" {
-        safe fn mi_option_set(option: libc::c_int, value: libc::c_long);
-    }
     // Without a delay, mimalloc no longer looks at the memory that is waiting for it.
     trim();
-    mi_option_set(MIMALLOC_PURGE_DELAY_OPTION, 0);
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     let [on, unused]: [libc::c_ulong; 2] = [1, 0];
     // SAFETY: this option takes no pointers. If it fails, huge pages stay in use.
     #[cfg(target_os = "linux")]

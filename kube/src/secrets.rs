@@ -90,7 +90,7 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
     if !arguments.pod_cidr.is_empty() {
         // `kubectl apply` creates the config map of a first installation before this hook has run.
         let members = kubernetes.get("ipamd-members").await?.filter(|_| has_token);
-        let installed = members.as_ref().map(installed_ranges).unwrap_or_default();
+        let installed = members.as_ref().map_or_default(installed_ranges);
         arguments.other_cni.check(&arguments.pod_cidr, &installed)?;
     }
     let mut names = arguments.certificate_names.clone();

@@ -283,7 +283,7 @@ impl HttpFetcher {
         if let Some((media_type, _)) = body {
             request = request.header(CONTENT_TYPE, media_type);
         }
-        let body = body.map(|(_, text)| text).unwrap_or_default();
+        let body = body.map_or_default(|(_, text)| text);
         let request = request
             .body(Full::new(Bytes::from(body)))
             .map_err(|_| invalid())?;
@@ -315,7 +315,8 @@ impl HttpFetcher {
             let matcher = Matcher::builder()
                 .https(url)
                 .no(self.proxy.exceptions_for(uri));
-            matcher.build().intercept(uri)
+            // `Proxy` has validated the URL.
+            matcher.build_lossy().intercept(uri)
         });
         let Some(proxy) = proxy else {
             let stream = TcpStream::connect(address).await;

@@ -109,9 +109,7 @@ impl Allocation {
 
     /// The marks of its claim; none for another holder.
     pub(crate) fn marks(&self) -> ClaimMarks {
-        self.claim()
-            .map(|claim| claim.asked.marks)
-            .unwrap_or_default()
+        self.claim().map_or_default(|claim| claim.asked.marks)
     }
 
     /// Whether its holder is a child pool, or a claim that is neither a reservation nor a router.

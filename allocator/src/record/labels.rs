@@ -58,10 +58,8 @@ impl PackedLabels {
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         let mut start = 0_usize;
-        self.ends.chunks_exact(2).filter_map(move |ends| {
-            let [key_end, value_end] = ends else {
-                return None;
-            };
+        let (pairs, _) = self.ends.as_chunks();
+        pairs.iter().filter_map(move |[key_end, value_end]| {
             let (key_end, value_end) = (
                 usize::try_from(*key_end).ok()?,
                 usize::try_from(*value_end).ok()?,

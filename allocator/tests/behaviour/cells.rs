@@ -1,5 +1,7 @@
 //! The cells of a pool agree with a count of the claims, also inside child pools.
 
+use std::assert_matches;
+
 use allocator::cells::{CellContent, GridView};
 use proptest::prelude::*;
 
@@ -88,7 +90,7 @@ fn a_cell_beyond_the_work_limit_is_marked_as_approximate() {
             CellContent::Mixed(usage) => (usage.used.as_u128().unwrap(), usage.approximate),
             ref other => panic!("{other:?}"),
         };
-    assert!(matches!(usage("2001:db8::/32"), (1..3_000, true)));
+    assert_matches!(usage("2001:db8::/32"), (1..3_000, true));
     assert_eq!(usage("2001:db8::/48"), (256, false));
 }
 

@@ -21,9 +21,7 @@ fn format_exclusions(view: &PoolView) -> Vec<String> {
 fn next_claim_gateway(harness: &mut StateHarness) -> String {
     let view = harness.claim(claim_request("probe", "lan", ""));
     harness.release("probe");
-    view.gateway
-        .map(|gateway| gateway.to_string())
-        .unwrap_or_default()
+    view.gateway.map_or_default(|gateway| gateway.to_string())
 }
 
 #[test]

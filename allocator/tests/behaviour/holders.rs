@@ -23,10 +23,7 @@ fn claim_shows_subnet_and_gateway_of_its_block() {
         spec.gateway = rule;
         harness.create_pool(spec);
         let view = harness.claim(claim_request("c", "p", length));
-        let found = view
-            .gateway
-            .map(|gateway| gateway.to_string())
-            .unwrap_or_default();
+        let found = view.gateway.map_or_default(|gateway| gateway.to_string());
         assert_eq!(
             (view.subnet.to_string().as_str(), found.as_str()),
             (expected_subnet, expected_gateway),
@@ -58,10 +55,7 @@ fn children_inherit_the_gateway_and_share_a_stated_subnet() {
         let mut spec = child_pool_spec("kid", "p", "10.0.1.0/24");
         spec.gateway = own_rule;
         let view = harness.create_pool(spec).cidrs[0];
-        let found = view
-            .gateway
-            .map(|gateway| gateway.to_string())
-            .unwrap_or_default();
+        let found = view.gateway.map_or_default(|gateway| gateway.to_string());
         assert_eq!(
             (view.subnet.to_string().as_str(), found.as_str()),
             (expected_subnet, expected_gateway)

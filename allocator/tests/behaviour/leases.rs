@@ -1,5 +1,7 @@
 //! Tests of confirming claims, and of the renewal and expiry of leases.
 
+use std::assert_matches;
+
 use crate::prelude::*;
 
 fn expect_claim_view(outcome: Outcome) -> ClaimView {
@@ -108,10 +110,10 @@ fn lease_expires_when_due_and_never_earlier() {
         (held.generation, Phase::Released, None)
     );
     // A late release by its holder succeeds.
-    assert!(matches!(
+    assert_matches!(
         harness.ok(release_request("c", Some(held.generation))),
         Outcome::ClaimAlreadyReleased(_)
-    ));
+    );
     let kinds = harness.event_kinds_after(2);
     assert_eq!(
         kinds,

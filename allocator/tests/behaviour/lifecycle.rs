@@ -1,5 +1,7 @@
 //! Tests of the basic operations on tenants, pools and claims: creation, retries, batches, release and deletion.
 
+use std::assert_matches;
+
 use crate::prelude::*;
 
 #[test]
@@ -146,7 +148,7 @@ fn atomic_batch_accepts_repeated_release() {
     )) else {
         panic!()
     };
-    assert!(matches!(results[0], Ok(Outcome::ClaimAlreadyReleased(_))));
+    assert_matches!(results[0], Ok(Outcome::ClaimAlreadyReleased(_)));
     let revision = harness.state.revision();
     harness.ok(batch_command(
         true,

@@ -1,5 +1,7 @@
 //! Tests of the filters, order and pagination of lists of claims, pools and allocations.
 
+use std::assert_matches;
+
 use crate::prelude::*;
 
 fn join_claim_names(claims: &Page<ClaimView, Name>) -> String {
@@ -212,10 +214,10 @@ fn list_scan_is_bounded_and_resumes_after_last_key() {
         .state
         .allocations(&name(TENANT), &held, None, 10)
         .unwrap();
-    assert!(matches!(
+    assert_matches!(
         page.next,
         Some(AllocationKey::Own { cidr, .. }) if cidr == parse_cidr("10.0.7.207/32")
-    ));
+    );
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! The layout of a pool: runs without gaps, which agree with a naive check of each cell.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 
 use crate::prelude::*;
@@ -119,14 +121,14 @@ fn pool_map_rejects_length_or_address_of_another_family() {
             .map(&name(TENANT), &name("p"), length, from, 10)
     };
     ask(Some(32), Some(address("10.0.0.128"))).unwrap();
-    assert!(matches!(
+    assert_matches!(
         ask(Some(33), None),
         Err(Rejection::InvalidField(fields)) if fields[0].field == "prefixLength"
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         ask(None, Some(address("2001:db8::"))),
         Err(Rejection::FamilyMismatch { .. })
-    ));
+    );
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Tests of the network configuration (routes, DNS, MTU, parameters) that pools inherit and return with claims.
 
+use std::assert_matches;
+
 use crate::prelude::*;
 
 pub(crate) fn route(dst: &str, gw: &str) -> Route {
@@ -390,8 +392,8 @@ fn a_dry_run_of_an_edit_shows_it_and_changes_nothing() {
         if_revision: Some(1),
         changes: vec![PoolChange::Routes(None)],
     }));
-    assert!(matches!(
+    assert_matches!(
         harness.expect_rejection(stale),
         Rejection::RevisionMismatch { given: 1, .. }
-    ));
+    );
 }

@@ -1,5 +1,6 @@
 //! Tests of snapshots and replay: a state loaded from pages equals the original, and damaged pages are rejected.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use allocator::snapshot::{LOADED, LoadError, Page, PageChange, PageKey, Snapshot};
@@ -174,10 +175,10 @@ fn damaged_pages_fail_to_load() {
                 page,
             )
         };
-        assert!(matches!(
+        assert_matches!(
             load(store.pages().into_iter().map(elsewhere).collect()),
             Err(LoadError::PageMisplaced(_))
-        ));
+        );
     }
     let far = |(there, page): (PageKey, Page)| {
         (
@@ -207,10 +208,7 @@ fn digest_detects_changed_record_byte() {
             changed += 1;
             let mut damaged_store = store.clone();
             damaged_store.0.insert(key, damaged.into_bytes());
-            assert!(matches!(
-                damaged_store.load(),
-                Err(LoadError::DigestMismatch { .. })
-            ));
+            assert_matches!(damaged_store.load(), Err(LoadError::DigestMismatch { .. }));
         }
     }
     assert_eq!(changed, 1);

@@ -1,5 +1,7 @@
 //! Tests of address lookups, lists of free blocks, and pool trees.
 
+use std::assert_matches;
+
 use crate::lists::populated_harness;
 use crate::prelude::*;
 
@@ -31,9 +33,7 @@ fn a_lookup_names_the_pools_and_the_holder() {
         let found: Vec<&str> = view.pools.iter().map(|(_, pool)| pool.as_str()).collect();
         assert_eq!(found.join(" "), pools, "{query}");
         assert_eq!(
-            view.allocation
-                .map(|held| held.cidr.to_string())
-                .unwrap_or_default(),
+            view.allocation.map_or_default(|held| held.cidr.to_string()),
             allocation,
             "{query}"
         );
@@ -207,8 +207,5 @@ fn reads_of_missing_objects_return_not_found() {
     assert_eq!(state.pool(&name("x"), &name("p")), Err(tenant.clone()));
     assert_eq!(state.claim(&name("x"), &name("a")), Err(tenant));
     let absent = state.claim(&name(TENANT), &name("x"));
-    assert!(matches!(
-        absent,
-        Err(Rejection::ClaimNotFound { ended: None, .. })
-    ));
+    assert_matches!(absent, Err(Rejection::ClaimNotFound { ended: None, .. }));
 }

@@ -1,5 +1,6 @@
 //! Tests of reconciliation, which releases the claims of holders that a client no longer lists as live.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
@@ -367,7 +368,7 @@ fn scope_idle_for_a_week_accepts_any_epoch() {
         2,
         0,
     )));
-    assert!(matches!(too_early, Rejection::EpochStale { .. }));
+    assert_matches!(too_early, Rejection::EpochStale { .. });
     harness.advance_time(1_000);
     let first = apply_reconcile(&mut harness, reconcile_request("node-1 node-1/x", 1, 2, 0));
     assert_eq!(

@@ -1,6 +1,8 @@
 //! Tests of reservations: claims that set a block aside, ignore the pool's prefix length limits, and have no grace
 //! period.
 
+use std::assert_matches;
+
 use crate::prelude::*;
 
 /// A /24 from which claims get /28s, with a grace and a longest lease.
@@ -76,19 +78,19 @@ fn invalid_reservation_names_its_field() {
     let mut retained = reservation_claim_spec("r", "28");
     retained.lifecycle.reclaim_policy = Some(ReclaimPolicy::Retain);
     for (spec, field) in [(kept, "graceSeconds"), (retained, "reclaimPolicy")] {
-        assert!(matches!(
+        assert_matches!(
             harness.expect_rejection(spec),
             Rejection::InvalidField(fields) if fields[0].field == field
-        ));
+        );
     }
-    assert!(matches!(
+    assert_matches!(
         harness.expect_rejection(reservation_claim_spec("r", "23")),
         Rejection::PrefixLengthOutOfBounds {
             min: 24,
             max: 32,
             ..
         }
-    ));
+    );
     harness.claim(reservation_claim_spec("r", "24"));
     // A repeat is one of the same purpose.
     harness.assert_treated_as_retry(reservation_claim_spec("r", "24"));
@@ -96,10 +98,10 @@ fn invalid_reservation_names_its_field() {
         ordinary: true,
         ..claim_request("r", "p", "24")
     };
-    assert!(matches!(
+    assert_matches!(
         harness.expect_rejection(ordinary),
         Rejection::ClaimMismatch { field, .. } if field == "purpose"
-    ));
+    );
 }
 
 #[test]
@@ -124,10 +126,10 @@ fn draining_pool_accepts_reservations_that_then_block_deletion() {
         vec![exclusions_change(&[("10.0.0.0-10.0.0.3", "edge")])],
     );
     assert_eq!(harness.pool_view("p").out_of_policy, 0);
-    assert!(matches!(
+    assert_matches!(
         harness.expect_rejection(pool_delete_command("p")),
         Rejection::PoolInUse { claims: 1, holders, .. } if holders.len() == 1
-    ));
+    );
     harness.release("r");
     assert_eq!(harness.pool_view("p").capacity.reserved.as_u128(), Some(4));
     harness.ok(pool_delete_command("p"));

@@ -1,5 +1,6 @@
 //! Tests of pools shared between tenants: access, ownership, quotas and visibility.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use crate::prelude::*;
@@ -44,7 +45,7 @@ fn claim_from_shared_pool(harness: &mut StateHarness, holder: &str, text: &str) 
 fn release_shared_claim(harness: &mut StateHarness, text: &str) {
     let mut release = release_request(text, None);
     release.tenant = name("b");
-    assert!(matches!(harness.ok(release), Outcome::ClaimReleased(_)));
+    assert_matches!(harness.ok(release), Outcome::ClaimReleased(_));
 }
 
 fn shared_pool_child_spec(holder: &str, text: &str, length: u8) -> PoolSpec {
@@ -230,10 +231,10 @@ fn pool_with_another_tenants_allocation_cannot_be_deleted() {
     let mut harness = shared_pool_harness("10.0.0.0/28");
     claim_from_shared_pool(&mut harness, "b", "one");
     let delete = pool_delete_command("p");
-    assert!(matches!(
+    assert_matches!(
         harness.expect_rejection(delete.clone()),
         Rejection::PoolInUse { claims: 1, .. }
-    ));
+    );
     release_shared_claim(&mut harness, "one");
     harness.ok(delete);
 }

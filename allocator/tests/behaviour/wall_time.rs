@@ -152,7 +152,7 @@ fn wall_clocks_that_are_behind_cause_no_timestamp_correction() {
     let mut cluster = SkewedClockCluster::new(rules::NEWEST);
     cluster.run_with_temporary_clock_error(-YEAR_MS);
     cluster.assert_timestamps_correct();
-    assert!(cluster.state.time_corrections().is_empty());
+    assert_eq!(cluster.state.time_corrections(), []);
 }
 
 #[test]

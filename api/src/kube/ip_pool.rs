@@ -171,7 +171,7 @@ pub static KIND: Kind = Kind {
 pub fn object(view: &PoolView) -> Value {
     let source = pool_metadata_fields(view);
     let cidr = view.cidrs.first().map(|first| first.cidr);
-    let text = cidr.map(|cidr| cidr.to_string()).unwrap_or_default();
+    let text = cidr.map_or_default(|cidr| cidr.to_string());
     let mut spec = json!({ "allocation": { "strategy": view.spec.strategy } });
     let message = match &view.spec.source {
         PoolSource::Root { .. } => {

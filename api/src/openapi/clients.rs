@@ -108,7 +108,7 @@ fn adapt_patch_schema(schema: &mut Value) {
         };
         members.remove("default");
         if members.contains_key("$ref") {
-            *property = json!({ "oneOf": [{ "type": "null" }, property] });
+            *property = json!({ "oneOf": [property, { "type": "null" }] });
         } else if let Some(Value::String(kind)) = members.get("type")
             && !members.contains_key("enum")
             && field != "status"
@@ -192,7 +192,7 @@ fn add_enum_varnames(name: &str, schema: &mut Value) {
         let first = characters.next().map(|first| first.to_ascii_uppercase());
         format!(
             "{name}{}{}",
-            first.map(String::from).unwrap_or_default(),
+            first.map_or_default(String::from),
             characters.as_str()
         )
     });

@@ -252,7 +252,7 @@ impl From<&PoolView> for Pool {
                     .child_cidrs
                     .iter()
                     .map(|cidr| cidr_for_response(view, cidr));
-                let block = Some(*block).filter(|_| spec.child_cidrs.is_empty());
+                let block = spec.child_cidrs.is_empty().then_some(*block);
                 (None, cidrs.collect(), Some(PoolRef::from(parent)), block)
             }
         };

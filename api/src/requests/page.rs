@@ -71,12 +71,12 @@ fn encode_hex<'a>(bytes: impl IntoIterator<Item = &'a u8>) -> String {
 fn decode_hex(text: &str) -> Option<Vec<u8>> {
     let digits: Option<Vec<u32>> = text.chars().map(|digit| digit.to_digit(16)).collect();
     let digits = digits?;
-    if digits.len() % 2 == 1 {
+    let (pairs, []) = digits.as_chunks() else {
         return None;
-    }
-    digits
-        .chunks_exact(2)
-        .map(|pair| u8::try_from(pair[0] * 16 + pair[1]).ok())
+    };
+    pairs
+        .iter()
+        .map(|[high, low]| u8::try_from(high * 16 + low).ok())
         .collect()
 }
 

@@ -179,7 +179,7 @@ impl Operation {
     pub fn path_parameters(&self) -> impl Iterator<Item = &'static str> {
         self.path
             .split('/')
-            .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
+            .filter_map(|part| part.strip_circumfix('{', '}'))
     }
 
     /// Query parameters and headers.

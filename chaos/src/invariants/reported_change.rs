@@ -47,7 +47,7 @@ impl ReportedEvent {
             id: (event.id.revision, event.id.ordinal),
             change: ReplicatedChange {
                 kind: event.kind,
-                pool: event.pool.map(|pool| pool.to_string()).unwrap_or_default(),
+                pool: event.pool.map_or_default(|pool| pool.to_string()),
                 allocation,
                 source: event.source.into(),
             },

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cluster_tests::delay_line::{DelayOutput, delay_line};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use tokio::io::AsyncWriteExt;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};

@@ -6,7 +6,7 @@ use allocator::rules;
 use anyhow::Result;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::builder::HistoryBuilder;
 use crate::fuzz::commands::{COMMANDS_PER_HISTORY, random_command, setup_commands};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::SimulationRun;
 use super::common::derive_seed;
@@ -67,7 +67,7 @@ fn random_broken_links(random: &mut StdRng, nodes: &[u64]) -> DirectedLinks {
     } else {
         0
     };
-    let spared: Vec<u64> = nodes.choose_multiple(random, spared).copied().collect();
+    let spared: Vec<u64> = nodes.sample(random, spared).copied().collect();
     let share = random.random_range(0.3..0.9);
     let mut broken = DirectedLinks::new();
     for (one, other) in one_way_links(nodes, nodes) {

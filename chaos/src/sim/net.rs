@@ -13,7 +13,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use futures::{FutureExt, StreamExt};
 use node::peers::{BoxStream, Listener, Net, NetFuture, Origin, Seen};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, DuplexStream, ReadBuf};
 use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 use turmoil::net::{TcpListener, TcpStream};

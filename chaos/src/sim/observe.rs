@@ -6,7 +6,7 @@ use allocator::view::{EventId, EventView};
 use anyhow::{Context, Result};
 use node::replica::{MemberRole, Replica};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::clients::pools;
 use super::common::derive_seed;

@@ -6,7 +6,7 @@ use allocator::prefix::Family;
 use raft_store::env::sim::Latency;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::faults::kinds::FaultKind;
 

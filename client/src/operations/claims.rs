@@ -5,7 +5,7 @@ use api::requests::{
 };
 use api::views::{self, Claim, List};
 use ipam_types::name::Name;
-use rand::Rng;
+use rand::RngExt;
 use serde::Serialize;
 
 use super::Filter;

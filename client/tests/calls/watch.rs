@@ -1,5 +1,7 @@
 //! Watches against mock nodes.
 
+use std::assert_matches;
+
 use api::Problem;
 use api::views::{WatchEvent, WatchType};
 use client::{Error, Filter};
@@ -97,16 +99,16 @@ async fn watch_of_compacted_history_fails_with_oldest_revision() {
 async fn malformed_event_stream_is_an_error() {
     let node = MockNode::start([MockResponse::Events("data: {]\n\n".to_owned())]).await;
     let mut watch = new_test_client(&[&node.url]).event_watch(None, &Filter::new(), None);
-    assert!(matches!(
+    assert_matches!(
         watch.next().await,
         Err(Error::Unexpected { status: 200, .. })
-    ));
+    );
     let node = MockNode::start([MockResponse::NotJson(404)]).await;
     let mut watch = new_test_client(&[&node.url]).event_watch(None, &Filter::new(), None);
-    assert!(matches!(
+    assert_matches!(
         watch.next().await,
         Err(Error::Unexpected { status: 404, .. })
-    ));
+    );
 }
 
 #[tokio::test]

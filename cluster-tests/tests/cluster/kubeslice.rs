@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::terminal::IpamctlTerminal;
 use cluster_tests::{TestCluster, quick_or_full};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use crate::marks::{check_transcript, shown, start};

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
 use cluster_tests::requirements::print_uncaptured;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::Instant;

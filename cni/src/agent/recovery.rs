@@ -498,7 +498,7 @@ fn live_attachment_record(
         return None;
     }
     let cached = pods.running_attachment(&host.network, attachment);
-    let args = cached.map(CachedAttachment::args).unwrap_or_default();
+    let args = cached.map_or_default(CachedAttachment::args);
     let holder = AttachmentIdentity {
         network: &host.network,
         node: &host.node,
@@ -526,7 +526,7 @@ fn live_attachment_record(
         }
     };
     if record.claims.is_empty() {
-        let addresses = cached.map(CachedAttachment::addresses).unwrap_or_default();
+        let addresses = cached.map_or_default(CachedAttachment::addresses);
         record.claims = addresses
             .into_iter()
             .enumerate()
@@ -549,10 +549,7 @@ fn live_attachment_record(
         record.claims = known.iter().map(|claim| claim_record(claim)).collect();
     }
     if record.labels.is_empty() {
-        record.labels = known
-            .first()
-            .map(|claim| claim.labels.0.clone())
-            .unwrap_or_default();
+        record.labels = known.first().map_or_default(|claim| claim.labels.0.clone());
         record.labels.extend(holder.labels(&args).0);
     }
     Some(record)

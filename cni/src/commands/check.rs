@@ -27,7 +27,7 @@ pub(super) async fn cni_check(call: &CniCall, mut config: CniConfig) -> Result<(
         attachment: &call.attachment,
     };
     let known = host.state.read_record(&call.attachment);
-    let (claims, routes) = known.map(|it| (it.claims, it.routes)).unwrap_or_default();
+    let (claims, routes) = known.map_or_default(|it| (it.claims, it.routes));
     let record = AttachmentRecord {
         claims,
         routes,

@@ -255,9 +255,7 @@ fn build_lookup_result(
     }
     Ok(LookupResult {
         lookup,
-        labels: holder
-            .map(|held| held.allocation.labels.clone())
-            .unwrap_or_default(),
+        labels: holder.map_or_default(|held| held.allocation.labels.clone()),
         description: holder.and_then(|held| held.allocation.description.clone()),
         elsewhere_descriptions: BTreeMap::new(),
         history_until: None,

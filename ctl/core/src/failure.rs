@@ -217,7 +217,7 @@ fn print_problem(problem: &Problem, to: &mut impl Write) -> io::Result<()> {
 /// The HTTP library wraps TLS errors in several layers, so they are recognized by their text.
 fn connection_hint(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |cause| (*cause).source());
-    let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+    let cause = causes.last().map_or_default(ToString::to_string);
     let hint = if cause.contains("not valid for name") {
         "use a host name or address that the node's certificate names"
     } else if cause.contains("UnknownIssuer") || cause.contains("BadSignature") {

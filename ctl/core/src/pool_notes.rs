@@ -127,8 +127,7 @@ fn print_former(pool: &Pool, former: &FormerAddresses) {
     let reason = was.map_or("former address", FormerUse::reason);
     let until = former
         .reclaim_at
-        .map(|time| format!(" until {time}"))
-        .unwrap_or_default();
+        .map_or_default(|time| format!(" until {time}"));
     let (name, addresses) = (&pool.name, &former.addresses);
     note(&format!(
         "{addresses} stays reserved as a {reason}{until}; once no host uses it, 'ipamctl pool edit {name} --reclaim {addresses}' frees it"

@@ -1,6 +1,6 @@
 //! Reads and writes YAML. No other module calls `serde-saphyr`.
 //!
-//! 1. The options are explicit, because the library's defaults change with the features that other crates enable.
+//! 1. The options are explicit, because the library's defaults change with its version and its features.
 //! 2. A text may have any size, and any number of comments. Only nesting and the expansion of aliases are limited.
 
 use serde::Serialize;
@@ -31,7 +31,6 @@ pub(crate) fn write<T: Serialize>(item: &T) -> Result<String, SerializeError> {
     let options = serde_saphyr::ser_options! {
         indent_step: 2,
         compact_list_indent: true,
-        empty_as_braces: true,
         prefer_block_scalars: true,
         quote_all: false,
         tagged_enums: false,
@@ -87,11 +86,7 @@ fn parser_options(text: &str) -> Options {
 
 /// The library reports a breached limit by the name of its counter.
 fn describe(error: &Error) -> String {
-    let mut cause = error.without_snippet();
-    while let Error::AliasError { error, .. } = cause {
-        cause = error.without_snippet();
-    }
-    let limit = match cause {
+    let limit = match error.original_error() {
         Error::Budget {
             breach: BudgetBreach::Depth { .. },
             ..

@@ -1,7 +1,6 @@
 //! Runs the outputs of each tenant, once or continuously.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
@@ -146,7 +145,7 @@ async fn follow_tenant(
     context: &Context,
     tenant: &Name,
     publishers: &mut [Publisher<'_>],
-) -> Result<Infallible, CliError> {
+) -> Result<!, CliError> {
     let mut is_failing = false;
     loop {
         // A new client, because the cluster may be a restored or new one, whose revisions are unrelated.
@@ -175,7 +174,7 @@ async fn follow_tenant(
 async fn publish_changes(
     mirror: &mut InventoryMirror,
     publishers: &mut [Publisher<'_>],
-) -> Result<Infallible, CliError> {
+) -> Result<!, CliError> {
     let mut has_changed = true;
     let mut probe_at = Instant::now() + POLL_AND_RETRY_INTERVAL;
     loop {

@@ -190,7 +190,7 @@ fn wrap_flag_help(command: Command) -> Command {
         .filter(|it| !it.is_hide_short_help_set());
     let indent = common.map(width).max().unwrap_or(0);
     command.mut_args(|flag| {
-        let text = flag.get_help().map(ToString::to_string).unwrap_or_default();
+        let text = flag.get_help().map_or_default(ToString::to_string);
         flag.long_help(wrap_text(&text, HELP_WIDTH - 10))
             .help(wrap_text(&text, HELP_WIDTH - indent))
     })

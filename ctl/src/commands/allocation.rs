@@ -209,11 +209,7 @@ pub(super) fn titled_lookup_lines(found: &Lookup) -> Vec<(&'static str, String)>
         );
     }
     for other in &found.elsewhere {
-        let pool = other
-            .pools
-            .last()
-            .map(ToString::to_string)
-            .unwrap_or_default();
+        let pool = other.pools.last().map_or_default(ToString::to_string);
         let holder = other.allocation.as_ref().map(|held| {
             let by = held.holder_name().unwrap_or_else(|| "its pool".to_owned());
             format!("{} held by {by}", held.cidr)
@@ -226,9 +222,7 @@ pub(super) fn titled_lookup_lines(found: &Lookup) -> Vec<(&'static str, String)>
         let holder = holder.unwrap_or_else(|| without.to_owned());
         let description = other.claim.as_ref().map(|claim| &claim.description);
         let description = description.filter(|text| !text.is_empty());
-        let description = description
-            .map(|text| format!(" ({text})"))
-            .unwrap_or_default();
+        let description = description.map_or_default(|text| format!(" ({text})"));
         lines.push((
             "Elsewhere",
             format!("space {}, pool {pool}: {holder}{description}", other.space),

@@ -10,7 +10,7 @@ use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
 use ipam_types::name::Name;
-use rand::Rng;
+use rand::RngExt;
 
 use crate::args::{ClaimCommand, ClaimCreate, ClaimList, parse_scope_flags};
 

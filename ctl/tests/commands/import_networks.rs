@@ -4,7 +4,7 @@ use api::Problem;
 use api::problem::Code;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use super::import_cases::{lan_pool, list_response, start_mock_node};

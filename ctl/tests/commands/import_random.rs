@@ -4,7 +4,7 @@
 use ipam_types::prefix::Prefix;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Map, Value, json};
 
 use super::import_cases::{imported_blocks, lan_pool, start_mock_node};
@@ -60,10 +60,7 @@ impl RandomFileGenerator {
     }
 
     fn delimited_table(&mut self) -> String {
-        let keys: Vec<&str> = COLUMN_NAMES
-            .choose_multiple(&mut self.random, 4)
-            .copied()
-            .collect();
+        let keys: Vec<&str> = COLUMN_NAMES.sample(&mut self.random, 4).copied().collect();
         let delimiter = self.pick(&[",", ";", "\t"]);
         let mut lines = vec![self.value("title"), keys.join(delimiter)];
         for _ in 0..3 {
@@ -75,7 +72,7 @@ impl RandomFileGenerator {
 
     fn object(&mut self, depth: u8) -> Value {
         let mut object = Map::new();
-        for key in COLUMN_NAMES.choose_multiple(&mut self.random, 3) {
+        for key in COLUMN_NAMES.sample(&mut self.random, 3) {
             let (key, value) = match self.random.random_range(0..12) {
                 0 | 1 if depth > 0 => ((*key).to_owned(), self.object(depth - 1)),
                 2 if depth > 0 => (

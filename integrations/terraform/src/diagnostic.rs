@@ -88,7 +88,7 @@ impl ProviderError {
                     return problem_to_diagnostics(problem, config);
                 }
                 let cause = std::iter::successors(error.source(), |&cause| cause.source()).last();
-                let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+                let cause = cause.map_or_default(|cause| format!(": {cause}"));
                 let advice = match (&*error, variable_with_proxy()) {
                     (client::Error::Unreachable { .. }, Some(name))
                         if !error.is_proxy_failure() =>

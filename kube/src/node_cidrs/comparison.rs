@@ -119,7 +119,7 @@ pub(super) fn assignable_ranges(pool: &[Prefix], avoided: &[Prefix]) -> Option<V
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
     use crate::node_cidrs::pool_choice::{LabeledPool, PoolChoice};

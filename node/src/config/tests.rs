@@ -1,5 +1,7 @@
 //! Table tests of the node's configuration: precedence of sources, validation errors and defaults.
 
+use std::assert_matches;
+
 use clap::{Args, Parser};
 
 use super::*;
@@ -354,10 +356,10 @@ fn member_list_is_parsed_and_errors_name_the_bad_item() {
 #[test]
 fn missing_config_file_is_an_error() {
     let flags = parse_serve_flags(&["--config", "/nonexistent/ipamd.toml"]);
-    assert!(matches!(
+    assert_matches!(
         Settings::resolve(flags),
         Err(ConfigError::FileUnreadable { .. })
-    ));
+    );
 }
 
 /// The flags that all pods share.

@@ -1,8 +1,6 @@
 //! Detects a stalled local disk. A leader then sends nothing, so that the others elect a new one: it could answer no write, but its
 //! appends would prevent an election.
 
-use std::convert::Infallible;
-
 use raft_store::SyncMonitor;
 use tokio::time::sleep;
 
@@ -22,7 +20,7 @@ impl DiskStallDetector {
     }
 
     /// Logs a warning at the start of each stall.
-    pub(super) async fn warn_of_stalls(self) -> Infallible {
+    pub(super) async fn warn_of_stalls(self) -> ! {
         let mut was_stalled = false;
         loop {
             let is_stalled = self.is_stalled();

@@ -7,7 +7,6 @@
 //! on a congested link too, so a snapshot that the quorum needs would start over for ever. A late reply still counts as contact
 //! here, which tells a slow quorum from a lost one.
 
-use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -39,7 +38,7 @@ pub(super) struct QuorumLossDetector {
 
 impl QuorumLossDetector {
     /// Notifies `lost`, and logs a warning when a leader is cut off.
-    pub(super) async fn announce_losses(&self) -> Infallible {
+    pub(super) async fn announce_losses(&self) -> ! {
         let leaderless_max = self.silence_max() + self.timers.lease() * ELECTION_LEASES;
         let (mut failed_checks, mut led_at) = (0_u32, Instant::now());
         loop {

@@ -8,7 +8,6 @@
 //! 5. Connections that fail before their first request are logged once a minute, because a rejected client may reconnect at once.
 //! 6. Every response passes through the response budget, and the kernel and TLS buffer little of it for a slow client.
 
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::future::{Future, pending};
 use std::io::ErrorKind;
@@ -285,7 +284,7 @@ async fn serve_connection(
             if response.status() != StatusCode::REQUEST_TIMEOUT {
                 unread.read_and_discard().await;
             }
-            Ok::<_, Infallible>(response)
+            Ok::<_, !>(response)
         }
     });
     let serving = builder.serve_connection(TokioIo::new(stream), answering);

@@ -1,7 +1,6 @@
 //! Builds the HTTP router from the API's table of operations.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::ready;
 use std::sync::Arc;
 
@@ -22,7 +21,7 @@ use super::server::Server;
 use crate::metrics::http::RouteMetrics;
 
 /// Shorter lists are not compressed.
-const GZIP_BYTES_MIN: u16 = 1_024;
+const GZIP_BYTES_MIN: u64 = 1_024;
 
 /// Routes the API and the web console. Any other request gets a problem document.
 pub(super) fn build_api_router(server: &Server) -> Router {
@@ -84,8 +83,7 @@ fn route_for_operation(server: &Server, operation: &'static Operation) -> Method
     };
     // A plain service avoids the extra allocation that an axum handler makes for each request.
     let service = tower::service_fn(move |request: Request| {
-        middleware::serve_request(server.clone(), Arc::clone(&route), request)
-            .map(Ok::<_, Infallible>)
+        middleware::serve_request(server.clone(), Arc::clone(&route), request).map(Ok::<_, !>)
     });
     let methods = on_service(method, service);
     if operation

@@ -22,7 +22,6 @@ mod watch;
 mod worker_changes;
 mod write;
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -74,7 +73,7 @@ pub async fn run_aggregated(
 fn build_kube_router(prefixes: &[&str], front: KubeApi) -> Router {
     let front = Arc::new(front);
     let service = tower::service_fn(move |request: Request| {
-        Arc::clone(&front).serve(request).map(Ok::<_, Infallible>)
+        Arc::clone(&front).serve(request).map(Ok::<_, !>)
     });
     prefixes.iter().fold(Router::new(), |router, prefix| {
         router.route(&format!("{prefix}/{{*path}}"), any_service(service.clone()))

@@ -114,9 +114,7 @@ pub(super) fn current_record(state: &State, pool: &PoolView) -> SliceRecord {
             .into_values()
             .filter(|it| seen.insert(it.clone()))
             .collect(),
-        client_metadata: stored
-            .map(|it| it.client_metadata.clone())
-            .unwrap_or_default(),
+        client_metadata: stored.map_or_default(|it| it.client_metadata.clone()),
     }
 }
 

@@ -5,7 +5,6 @@
 //! 2. An event has the object's labels and annotations as of the time when it is read, since the history keeps only the latest.
 //! 3. Nothing is buffered for a slow client.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use allocator::State;
@@ -131,7 +130,7 @@ pub(super) async fn handle_watch(request: &KubeRequest<'_>) -> Result<Response, 
     };
     let events = futures::stream::unfold(watcher, |mut watcher| async {
         let bytes = watcher.next_chunk().await?;
-        Some((Ok::<_, Infallible>(bytes), watcher))
+        Some((Ok::<_, !>(bytes), watcher))
     });
     Ok(request::raw_json_response(
         StatusCode::OK,

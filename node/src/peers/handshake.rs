@@ -499,7 +499,7 @@ mod tests {
         ];
         for (name, change, refusal) in cases {
             assert_eq!(check_modified_hello(change), Err(refusal.clone()), "{name}");
-            assert!(!refusal.to_string().is_empty());
+            assert_ne!(refusal.to_string(), "");
         }
     }
 

@@ -54,10 +54,9 @@ pub enum UpgradeError {
     },
     /// Some members did not report their supported version.
     #[error(
-        "{} not answer, and every member must support the new version; start {} or remove {} from the cluster",
+        "{} not answer, and every member must support the new version; start {them} or remove {them} from the cluster",
         format_nodes_do_phrase(nodes),
-        pronoun_for_nodes(nodes),
-        pronoun_for_nodes(nodes)
+        them = pronoun_for_nodes(nodes)
     )]
     NotReachable {
         /// Those members.

@@ -1,6 +1,5 @@
 //! HTTP tests of the response budget: what clients see while others leave their responses unread.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -164,7 +163,7 @@ async fn memory_budget_also_bounds_routes_that_reserve_nothing() {
     let stream = async move || {
         let chunks = (0..3).map(move |_| {
             counter.fetch_add(CHUNK_BYTES, Ordering::Relaxed);
-            Ok::<_, Infallible>(vec![0_u8; CHUNK_BYTES])
+            Ok::<_, !>(vec![0_u8; CHUNK_BYTES])
         });
         Body::from_stream(futures::stream::iter(chunks))
     };

@@ -1,6 +1,5 @@
 //! HTTP tests that an early error response reaches a client that is still sending the request body.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -73,7 +72,7 @@ async fn http2_rejection_is_sent_after_the_request_body() {
                 .then(|tally| async move {
                     sleep(BODY_CHUNK_DELAY).await;
                     tally.send(()).await.ok();
-                    Ok::<_, Infallible>(Frame::data(Bytes::from_static(BODY_CHUNK)))
+                    Ok::<_, !>(Frame::data(Bytes::from_static(BODY_CHUNK)))
                 });
         let request = Request::post(format!("http://test{path}")).header(header, value);
         let request = request.body(StreamBody::new(Box::pin(pieces))).unwrap();

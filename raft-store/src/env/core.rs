@@ -162,12 +162,7 @@ pub struct Inbox<T>(Arc<InboxQueue<T>>);
 impl<T> Inbox<T> {
     /// Takes all queued messages, in order.
     pub fn take(&self) -> VecDeque<T> {
-        self.0
-            .items
-            .lock()
-            .as_mut()
-            .map(std::mem::take)
-            .unwrap_or_default()
+        self.0.items.lock().as_mut().map_or_default(std::mem::take)
     }
 
     /// The oldest message.

@@ -253,6 +253,8 @@ impl WalEntryIndex {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::types::{CommittedLeaderId, Payload};
 
@@ -340,9 +342,9 @@ mod tests {
     fn unwritten_entry_is_never_evicted() {
         let mut entries = WalEntryIndex::new(0);
         entries.push(entry_of_size(1, 10), None);
-        assert!(matches!(
+        assert_matches!(
             entries.locate_range(1, 2, u64::MAX)[..],
             [CachedOrDiskEntry::Cached(_)]
-        ));
+        );
     }
 }

@@ -1,6 +1,5 @@
 //! A watchdog that detects a hung sync of the log, as when a disk fails without the kernel returning an error.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -40,7 +39,7 @@ fn nonzero_micros_to_duration(micros: u64) -> Option<Duration> {
 pub(super) struct SyncWatchdog {
     env: Arc<dyn Env>,
     /// Closed when the writer is gone, and with it the watchdog's task.
-    writer: Inbox<Infallible>,
+    writer: Inbox<!>,
     clock: Arc<SyncStartTime>,
     timeout: Duration,
     failures: StoreFailureChannel,
@@ -49,7 +48,7 @@ pub(super) struct SyncWatchdog {
 impl SyncWatchdog {
     pub(super) fn new(
         env: Arc<dyn Env>,
-        writer: Inbox<Infallible>,
+        writer: Inbox<!>,
         clock: Arc<SyncStartTime>,
         timeout: Duration,
         failures: StoreFailureChannel,

@@ -4,7 +4,6 @@
 //! so that the simulation can crash between them.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,7 +62,7 @@ pub(super) struct WalWriterDependencies {
     /// The end of the synced part of the log.
     pub(super) synced: watch::Sender<Position>,
     #[expect(dead_code, reason = "dropped with the writer, which ends the watchdog")]
-    pub(super) watchdog: InboxSender<Infallible>,
+    pub(super) watchdog: InboxSender<!>,
     pub(super) failures: StoreFailureChannel,
     pub(super) observer: Arc<dyn StoreObserver>,
 }

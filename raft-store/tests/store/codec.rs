@@ -1,5 +1,6 @@
 //! Tests of the binary encoding of records: exact bytes, round trips and size limits.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
@@ -31,24 +32,18 @@ fn check_golden_encoding<T: Record + PartialEq + Debug>(record: &T, golden: &Exp
         );
     }
     let longer = [&bytes[..], &[0]].concat();
-    assert!(matches!(
+    assert_matches!(
         codec::decode::<T>(&longer),
         Err(DecodeError::Trailing { left: 1 })
-    ));
+    );
     let with = |at: usize, byte: u8| {
         let mut changed = bytes.clone();
         changed[at] = byte;
         codec::decode::<T>(&changed)
     };
-    assert!(matches!(with(0, 2), Err(DecodeError::Format { found: 2 })));
-    assert!(matches!(
-        with(1, 0),
-        Err(DecodeError::Version { found: 0, .. })
-    ));
-    assert!(matches!(
-        with(1, T::VERSION + 1),
-        Err(DecodeError::Version { .. })
-    ));
+    assert_matches!(with(0, 2), Err(DecodeError::Format { found: 2 }));
+    assert_matches!(with(1, 0), Err(DecodeError::Version { found: 0, .. }));
+    assert_matches!(with(1, T::VERSION + 1), Err(DecodeError::Version { .. }));
 }
 
 fn sample_membership() -> Membership {

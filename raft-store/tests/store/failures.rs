@@ -1,5 +1,6 @@
 //! Tests of failing, full and hanging disks: the store reports the cause once and acknowledges nothing afterwards.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use openraft::RaftSnapshotBuilder;
@@ -26,10 +27,7 @@ fn failed_sync_stops_the_log_and_is_never_retried() {
             .blocking_append([sample_entry(1, 2)])
             .await
             .expect_err("its sync failed");
-        assert!(matches!(
-            store.control.failure(),
-            Some(StoreFailure::Log { .. })
-        ));
+        assert_matches!(store.control.failure(), Some(StoreFailure::Log { .. }));
         let syncs = host.disk.syncs();
         store
             .log
@@ -205,10 +203,10 @@ fn undecodable_entry_stops_the_node_instead_of_being_skipped() {
         unknown.payload = openraft::EntryPayload::Normal(payload);
         let result = store.machine.apply_entries([unknown]).await;
         result.expect_err("version 99 is not known");
-        assert!(matches!(
+        assert_matches!(
             store.control.failure(),
             Some(StoreFailure::Apply { index: 1, .. })
-        ));
+        );
         assert_eq!(store.applied.last(), None);
     });
 }

@@ -1,5 +1,6 @@
 //! Tests that a snapshot from another node is verified and durable before the store relies on it, even across crashes.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
@@ -294,7 +295,7 @@ fn corrupt_incoming_snapshot_does_not_fail_the_receiver() {
             .control
             .snapshot_receive(other, deliver_snapshot_bytes(&store, &bytes));
         let error = received.await.expect_err("another was announced");
-        assert!(matches!(error, SnapshotError::MetadataMismatch { .. }));
+        assert_matches!(error, SnapshotError::MetadataMismatch { .. });
     });
 }
 

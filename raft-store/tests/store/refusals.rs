@@ -1,5 +1,6 @@
 //! Tests that an unusable data directory is rejected with an error that gives the cause and the remedy.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -44,7 +45,7 @@ fn clock_before_1970_is_rejected_before_sled_is_opened() {
         env.wall_jump_ms(i64::MIN / 2);
         let env: Arc<dyn Env> = Arc::new(env);
         let opened = open(&env, StoreOptions::new(directory.path().join("data"), 1));
-        assert!(matches!(opened, Err(OpenError::ClockBefore1970)));
+        assert_matches!(opened, Err(OpenError::ClockBefore1970));
     });
     assert!(!directory.path().join("data").exists());
 }

@@ -225,8 +225,9 @@ fn is_in_node_block(
 ) -> bool {
     let pool = store.pool(allocation.pool);
     let first = pool.blocks.first().map(|block| block.cidr);
-    let own = Some(allocation.block)
-        .filter(|_| store.is_rule_active(VersionedRule::AliasResolvedByBlock));
+    let own = store
+        .is_rule_active(VersionedRule::AliasResolvedByBlock)
+        .then_some(allocation.block);
     let is_in = |parent| {
         first
             .into_iter()

@@ -150,9 +150,7 @@ pub(super) fn pool_record_from_draft(
         family,
         parent: draft.parent.map(|parent| (parent, 0)),
         depth,
-        gateways: before
-            .map(|pool| gateway_roles_within_blocks(pool, &fields.blocks))
-            .unwrap_or_default(),
+        gateways: before.map_or_default(|pool| gateway_roles_within_blocks(pool, &fields.blocks)),
         blocks: fields.blocks,
         min_prefix_length: fields.bounds.min,
         max_prefix_length: fields.bounds.max,

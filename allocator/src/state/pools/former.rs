@@ -71,9 +71,7 @@ pub(super) fn resolve_former_addresses(
         (None, None) if spec.exported.is_empty() => type_new_exclusions(spec),
         (None, None) => type_exclusions_by_reason(&mut spec.exclude),
     }
-    Ok(before
-        .map(|pool| pool.former_dhcp_ranges.clone())
-        .unwrap_or_default())
+    Ok(before.map_or_default(|pool| pool.former_dhcp_ranges.clone()))
 }
 
 fn import_former_addresses(

@@ -35,7 +35,9 @@ pub(crate) fn validate_blocks_to_reserve(
     fields::validated_reserved_blocks(
         spec,
         fields,
-        Some(gateways).filter(|_| store.is_rule_active(VersionedRule::GatewaysAreReserved)),
+        store
+            .is_rule_active(VersionedRule::GatewaysAreReserved)
+            .then_some(gateways),
         |exclusion| is_outside_former_address(store, exclusion, &fields.blocks),
     )
 }

@@ -5,6 +5,8 @@ mod random;
 mod ranges;
 mod refusals;
 
+use std::assert_matches;
+
 use allocator::class::*;
 use allocator::state::RestoreOptions;
 
@@ -164,10 +166,10 @@ fn class_claim_uses_first_pool_in_scope_with_free_space() {
     assert_eq!(harness.claim_and_format_block(in_fra("a")), "192.0.2.4/32");
     assert_eq!(harness.claim_and_format_block(in_fra("b")), "192.0.2.5/32");
     harness.assert_treated_as_retry(in_fra("a"));
-    assert!(matches!(
+    assert_matches!(
         harness.expect_rejection(in_fra("c")),
         Rejection::PoolExhausted { .. }
-    ));
+    );
     harness.assert_rejected(
         with_exact_cidr("192.0.2.5/32", in_fra("c")),
         "address_taken",
@@ -240,7 +242,7 @@ fn class_chain_creates_one_pool_per_scope_on_first_use_and_reuses_it() {
         pool
     );
     let full = harness.expect_rejection(class_claim_spec("f", "nic", "network=green location=ams"));
-    assert!(matches!(full, Rejection::PoolExhausted { pool, .. } if pool.as_str() == "all"));
+    assert_matches!(full, Rejection::PoolExhausted { pool, .. } if pool.as_str() == "all");
     State::verify_snapshot(&harness.state.snapshot()).unwrap();
 }
 
@@ -260,7 +262,7 @@ fn a_rejected_claim_leaves_no_carved_pool() {
         0,
     ))]));
     let refused = harness.expect_rejection(class_claim_spec("a", "nic", RED_AMS_SCOPE));
-    assert!(matches!(refused, Rejection::QuotaExceeded { .. }));
+    assert_matches!(refused, Rejection::QuotaExceeded { .. });
     assert_eq!(harness.pool_count(), 1);
 }
 

@@ -1,5 +1,7 @@
 //! Tests of range claims, which hold a carved pool.
 
+use std::assert_matches;
+
 use super::*;
 
 #[test]
@@ -61,7 +63,7 @@ fn releasing_a_range_deletes_its_pools_only_when_nothing_is_in_them() {
     assert_eq!(harness.release("red").phase, Phase::Released);
     assert_eq!(harness.pool_count(), 1);
     let again = harness.ok(release_request("red", Some(red.generation)));
-    assert!(matches!(again, Outcome::ClaimAlreadyReleased(_)));
+    assert_matches!(again, Outcome::ClaimAlreadyReleased(_));
     let history = harness.state.history(&HistoryFilter::default(), None, 100);
     let of_claims = history
         .items

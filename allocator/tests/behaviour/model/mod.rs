@@ -9,6 +9,7 @@ mod plan_model;
 mod timers;
 mod world;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use allocator::command::Strategy;
@@ -408,7 +409,7 @@ impl ModelComparison {
             .iter()
             .position(|pool| pool.name == edit.pool.as_str())
         else {
-            assert!(matches!(result, Err(Rejection::PoolNotFound { .. })));
+            assert_matches!(result, Err(Rejection::PoolNotFound { .. }));
             return;
         };
         let mut pool = self.model.pools[position].clone();

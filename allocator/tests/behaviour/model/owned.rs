@@ -1,5 +1,7 @@
 //! The reference model's bulk operations: release by owner, and cascading deletion of a pool.
 
+use std::assert_matches;
+
 use crate::prelude::*;
 
 use super::ModelComparison;
@@ -67,7 +69,7 @@ impl ModelComparison {
     ) {
         let text = cascade.pool.to_string();
         if self.model.pool(&text).is_none() {
-            assert!(matches!(result, Err(Rejection::PoolNotFound { .. })));
+            assert_matches!(result, Err(Rejection::PoolNotFound { .. }));
             return;
         }
         // A child comes after its parent.

@@ -1,5 +1,7 @@
 //! Sparse pools, growth, preferred addresses and handover.
 
+use std::assert_matches;
+
 use super::*;
 
 fn grow_command(text: &str, generation: u64, prefix_length: u8) -> Command {
@@ -48,7 +50,7 @@ fn each_claim_in_a_sparse_pool_can_grow_fourfold() {
         let after = harness.claim_view(customer);
         assert!(after.block.contains(before.block) && after.generation > before.generation);
         let late = harness.ok(release_request(customer, Some(before.generation)));
-        assert!(matches!(late, Outcome::ClaimAlreadyReleased(_)));
+        assert_matches!(late, Outcome::ClaimAlreadyReleased(_));
         let blocks: Vec<Prefix> = claim_history(&harness, customer)
             .iter()
             .map(|it| it.cidr)

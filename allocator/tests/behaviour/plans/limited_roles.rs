@@ -1,5 +1,7 @@
 //! Roles that are limited to pools: what they may change, and how they follow changes of the plan.
 
+use std::assert_matches;
+
 use allocator::access::{
     Bearer, CredentialSpec, Grant, PoolGrant, PresentedCredential, Role, TokenHash,
 };
@@ -226,7 +228,7 @@ fn a_role_follows_its_pool_and_ends_with_it() {
     site.admin(split_change("test", 25, false));
     assert_eq!(site.grant_of(1), pool_grant(Role::User, "test-1 test-2"));
     let repeated = site.admin(token_command(1, Role::User, "lab"));
-    assert!(matches!(repeated, Outcome::CredentialRepeated(_)));
+    assert_matches!(repeated, Outcome::CredentialRepeated(_));
     site.admin(merge_change("test-1", "test-2"));
     assert_eq!(site.send(&user, release_request("ours", None)), "ok");
 

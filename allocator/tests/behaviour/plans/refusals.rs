@@ -1,5 +1,7 @@
 //! Changes of the plan that are refused, and the limit on their size.
 
+use std::assert_matches;
+
 use allocator::state::RestoreOptions;
 
 use super::*;
@@ -232,7 +234,7 @@ fn plan_change_moves_at_most_65536_claims() {
         run(&mut harness, command.into()).unwrap();
     }
     let refused = run(&mut harness, split_change("p", 18, false).into());
-    assert!(matches!(refused, Err(Rejection::PlanBlocked(it)) if it.reason.contains("in steps")));
+    assert_matches!(refused, Err(Rejection::PlanBlocked(it)) if it.reason.contains("in steps"));
     run(&mut harness, release_request("c0", None).into()).unwrap();
     run(&mut harness, split_change("p", 18, false).into()).unwrap();
     assert_eq!(harness.pool_view("p-4").claims.allocated, 16_384);

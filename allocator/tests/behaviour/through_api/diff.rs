@@ -5,7 +5,7 @@ use api::diff::{Document, Fields, is_automatic_exclusion, keep_automatic_exclusi
 use api::requests::{ClaimCreate, ClassCreate, ClassPatch, PoolCreate, TenantCreate};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use super::{ApiHarness, acme_tenant};

@@ -21,7 +21,7 @@ use allocator::rules;
 use allocator::view::PoolView;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::network_checker::Listing;
 use super::node_commands::ADMIN_TOKEN;
@@ -115,7 +115,7 @@ fn replace_token(
     });
     let (own, count) = (own_pools(listing), random.random_range(1..=2));
     let own: Vec<&Name> = own.keys().copied().collect();
-    let pools = own.choose_multiple(random, count).map(|it| (*it).clone());
+    let pools = own.sample(random, count).map(|it| (*it).clone());
     let pools: BTreeSet<Name> = pools.collect();
     let role = if random.random_ratio(1, 4) {
         Role::User
@@ -146,7 +146,7 @@ fn own_pools(listing: &Listing) -> BTreeMap<&Name, &PoolView> {
 fn granted_pools(state: &State) -> BTreeSet<Name> {
     let held = state.credential_of(&Bearer::Token(LIMITED_TOKEN));
     let grant = held.and_then(|it| it.spec.grants.first()?.limited().cloned());
-    grant.map(|it| it.pools).unwrap_or_default()
+    grant.map_or_default(|it| it.pools)
 }
 
 /// The model of invariant 1.

@@ -29,7 +29,7 @@ use allocator::State;
 use allocator::command::Command;
 use allocator::rules;
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 
 use choices::FuzzChoices;
 use gateway_checker::GatewayChecker;

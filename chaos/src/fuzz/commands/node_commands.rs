@@ -151,7 +151,7 @@ fn random_reclaim_command(choices: &mut FuzzChoices<'_>, state: &State) -> Comma
         OWNER_TENANT
     });
     let all = state.allocations(&tenant, &AllocationFilter::default(), None, 1_000);
-    let mut kept = all.map(|page| page.items).unwrap_or_default();
+    let mut kept = all.map_or_default(|page| page.items);
     kept.retain(|it| {
         it.phase == Phase::Released
             || matches!(

@@ -4,7 +4,7 @@ use allocator::State;
 use allocator::command::{Command, Envelope};
 use allocator::prefix::Family;
 use raft_store::codec::EncodedCommand;
-use rand::RngCore;
+use rand::Rng;
 use rand::rngs::StdRng;
 
 use super::choices::FuzzChoices;

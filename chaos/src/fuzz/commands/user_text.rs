@@ -12,7 +12,7 @@ use allocator::prefix::Family;
 use allocator::{legacy, rules};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::network_checker::Listing;
 use super::requests::{GUEST_TENANT, OWNER_TENANT, parse_name};

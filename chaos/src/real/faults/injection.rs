@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use cluster_tests::wait;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep, sleep_until};

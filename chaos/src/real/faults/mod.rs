@@ -27,7 +27,7 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::future::try_join_all;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::recorder::format_seconds;

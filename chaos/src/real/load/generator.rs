@@ -1,6 +1,6 @@
 //! Randomly generates a fault test client's next operation: a claim, release, renewal, batch or read.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::known::KnownGenerations;

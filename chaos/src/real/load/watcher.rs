@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::events::WatchEventStream;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::wait;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::Value;
 use tokio::task::JoinSet;
@@ -185,6 +185,8 @@ fn parse_watch_event(watch: u64, id: &str, data: &Value) -> Result<(u64, History
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use serde_json::json;
 
     use super::*;
@@ -212,7 +214,7 @@ mod tests {
         let bookmark = json!({ "revision": 6, "type": "bookmark" });
         let (revision, line) = parse_watch_event(1, "6", &bookmark)?;
         assert_eq!(revision, 6);
-        assert!(matches!(line, HistoryEvent::Watched { change: None, .. }));
+        assert_matches!(line, HistoryEvent::Watched { change: None, .. });
         assert!(
             parse_watch_event(1, "6.0", &event).is_err(),
             "the id is another one"

@@ -10,7 +10,7 @@ use allocator::view::ClaimView;
 use anyhow::{Result, bail};
 use api::problem::{Problem, Viewer};
 use node::replica::{Consistency, ProposeError, ReadError};
-use rand::Rng;
+use rand::RngExt;
 
 use super::{RESPONSE_TIMEOUT, SimClient, pools};
 use crate::history::{self, ClientOp, HistoryEvent, Reply};

@@ -11,7 +11,7 @@ use allocator::command::{ClaimRelease, ClaimSpec, Command, NodeBlock, PoolRef};
 use allocator::name::{Name, Owner};
 use allocator::recovery::{HostDetails, RecoveryReport};
 use anyhow::{Result, anyhow, bail, ensure};
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use super::SimClient;

@@ -16,7 +16,7 @@ use allocator::prefix::Family;
 use anyhow::{Result, bail, ensure};
 use node::replica::{ProposeError, Proposed, Replica};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::common::simulated_time;
 use super::oracle::Oracle;

@@ -10,7 +10,7 @@ use allocator::plan::{PlanAction, PlanChange, PoolPlace};
 use allocator::prefix::Prefix;
 use allocator::view::PoolView;
 use anyhow::Result;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use super::pools::{parse_name, parse_prefix};
@@ -42,7 +42,7 @@ impl SimClient {
         let filter = PoolFilter::default();
         let applied = self.replica.applied();
         let page = applied.read(|state| state.pools(&tenant, &filter, None, 1_000));
-        let mut pools = page.map(|page| page.items).unwrap_or_default();
+        let mut pools = page.map_or_default(|page| page.items);
         pools.retain(|pool| pool_cidrs(pool).any(|cidr| cidr.overlaps(shared)));
         let (Some(pool), Some(other)) = (
             pools.choose(&mut self.random),

@@ -1,6 +1,6 @@
 //! Randomly generates a simulated client's next operation.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IteratorRandom;
 
 use super::{SimClient, pools};

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use raft_store::env::sim::Latency;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::SimulationRun;
 use super::common::derive_seed;
@@ -217,9 +217,7 @@ impl FaultInjector {
             FaultKind::PowerLoss | FaultKind::PowerLossOfAll => {
                 let victims: Vec<u64> = if kind == FaultKind::PowerLoss {
                     let count = self.random.random_range(1..=up.len());
-                    up.choose_multiple(&mut self.random, count)
-                        .copied()
-                        .collect()
+                    up.sample(&mut self.random, count).copied().collect()
                 } else {
                     up
                 };
@@ -363,10 +361,7 @@ impl FaultInjector {
             }
             FaultKind::Split => {
                 let size = self.random.random_range(1..all.len());
-                let half: Vec<u64> = all
-                    .choose_multiple(&mut self.random, size)
-                    .copied()
-                    .collect();
+                let half: Vec<u64> = all.sample(&mut self.random, size).copied().collect();
                 let rest: Vec<u64> = all
                     .iter()
                     .copied()

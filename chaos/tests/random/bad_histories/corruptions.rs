@@ -3,7 +3,7 @@
 //! A mutation is skipped if the history has nothing that it applies to.
 
 use chaos::history::{ClientOp, Consistency, HistoryEvent, HistoryLine, Reply};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 

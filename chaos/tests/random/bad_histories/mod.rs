@@ -20,7 +20,7 @@ use cluster_tests::quick_or_full;
 use cluster_tests::requirements::print_uncaptured;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use corruptions::HISTORY_CORRUPTIONS;
 use index::ValidHistoryIndex;

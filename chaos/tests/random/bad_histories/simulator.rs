@@ -8,7 +8,7 @@ use chaos::history::{
     ClaimedBlock, ClientOp, Consistency, FaultStage, HistoryEvent, HistoryLine, Reply,
 };
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::world::{
     AllocatorModel, model_pool_configs, reply_for_get_op, reply_for_lookup_op, with_revision,

@@ -8,7 +8,7 @@ use chaos::fuzz::commands::{self, GUEST_TENANT, OWNER_TENANT};
 use cluster_tests::quick_or_full;
 use futures::future::try_join_all;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use super::informer::{Collection, Informer, METADATA, OBJECTS, object_key};

@@ -7,7 +7,7 @@ use cluster_tests::quick_or_full;
 use futures::future::try_join_all;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use super::histories::{check_informers, pick};

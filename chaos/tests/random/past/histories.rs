@@ -17,7 +17,7 @@ use chaos::fuzz::commands::{GUEST_TENANT, OWNER_TENANT, random_command, setup_co
 use raft_store::codec::EncodedCommand;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::json;
 
 const STEPS: u64 = 400;
@@ -248,14 +248,14 @@ impl History {
             }
         }
         let mut queries = Vec::new();
-        for claim in self.claims().choose_multiple(random, 2) {
+        for claim in self.claims().sample(random, 2) {
             let pool = self
                 .state
                 .pool(&claim.pool_tenant, &claim.pool)
                 .expect("it exists");
             queries.push((pool.space, claim.block));
         }
-        for pool in self.pools().choose_multiple(random, 1) {
+        for pool in self.pools().sample(random, 1) {
             let cidr = pool.cidrs.choose(random).expect("a pool has a CIDR");
             let single = Prefix::single(cidr.gateway.unwrap_or(cidr.cidr.last()));
             let around =
@@ -269,7 +269,7 @@ impl History {
         }
         queries.extend(
             self.reads
-                .choose_multiple(random, 1)
+                .sample(random, 1)
                 .map(|it| (it.space.clone(), it.view.query)),
         );
         let (revision, version) = (self.state.revision(), self.state.version());

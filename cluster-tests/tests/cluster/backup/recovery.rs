@@ -12,7 +12,7 @@ use cluster_tests::http::Connection;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{TestCluster, binary, wait};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

@@ -7,7 +7,7 @@ use cluster_tests::TestCluster;
 use cluster_tests::terminal::{IpamctlTerminal, check_same_contents};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use super::{LAN, check_transcript, shown, start};

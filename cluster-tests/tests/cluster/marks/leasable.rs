@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use cluster_tests::terminal::IpamctlTerminal;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::{shown, start};
 
@@ -87,7 +87,7 @@ fn check_case(terminal: &IpamctlTerminal, command: &str, case: u8) -> Result<()>
         .into_iter()
         .filter(|it| it.0 != Form::Mention)
         .collect();
-    files.extend(others.choose_multiple(&mut random, usize::from(case) / FILES.len()));
+    files.extend(others.sample(&mut random, usize::from(case) / FILES.len()));
     // An import fails if it skips every row.
     files.push((Form::Dynamic, "IP,Hostname\n<own>,<name>"));
     files.shuffle(&mut random);

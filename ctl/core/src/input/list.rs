@@ -45,7 +45,7 @@ fn parse_plain_list_lines(text: &str) -> Result<Vec<(usize, String)>, String> {
         let text = text.split(" #").next().unwrap_or_default();
         let text = text.strip_prefix("- ").unwrap_or(text).trim();
         let inner = ['"', '\''].into_iter().find_map(|quote| {
-            let inner = text.strip_prefix(quote)?.strip_suffix(quote)?;
+            let inner = text.strip_circumfix(quote, quote)?;
             (!inner.contains(quote)).then_some(inner)
         });
         let entry = inner.unwrap_or(text);

@@ -43,6 +43,17 @@ impl<'de> Visitor<'de> for StrictJsonVisitor {
         Ok(value.into())
     }
 
+    /// An integer of more than 64 bits becomes a float, as in JSON.
+    #[expect(clippy::cast_precision_loss, reason = "no field holds such a number")]
+    fn visit_i128<E: Error>(self, value: i128) -> Result<Value, E> {
+        self.visit_f64(value as f64)
+    }
+
+    #[expect(clippy::cast_precision_loss, reason = "no field holds such a number")]
+    fn visit_u128<E: Error>(self, value: u128) -> Result<Value, E> {
+        self.visit_f64(value as f64)
+    }
+
     /// `24.0` is an integer, as written by programs that have only floats.
     fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
         if value.fract() == 0.0
@@ -94,5 +105,17 @@ impl<'de> Visitor<'de> for StrictJsonVisitor {
             fields.insert(key, value);
         }
         Ok(fields.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn integer_of_more_than_64_bits_is_read_as_in_json() {
+        let text = "[18446744073709551616, -18446744073709551616]";
+        let Tree(expected) = serde_json::from_str(text).unwrap();
+        assert_eq!(from_yaml(text).unwrap()[0].0, expected);
     }
 }

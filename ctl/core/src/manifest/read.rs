@@ -110,6 +110,7 @@ pub(super) fn parse_manifest_documents(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fmt::Write as _;
 
     use super::*;
@@ -224,7 +225,7 @@ mod tests {
             .collect();
         assert_eq!(numbers, [0, 1, 2, 3]);
         let missing = load_manifests(&[folder.path().join("none.yaml")]).unwrap_err();
-        assert!(matches!(missing, CliError::Local { .. }));
+        assert_matches!(missing, CliError::Local { .. });
         let empty = tempfile::tempdir().unwrap();
         assert!(load_manifests(&[empty.path().to_owned()]).is_err());
     }

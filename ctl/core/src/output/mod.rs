@@ -43,7 +43,7 @@ pub trait Row: Serialize {
 
 /// A cell for an optional value.
 pub fn shown(value: Option<impl ToString>) -> String {
-    value.map(|value| value.to_string()).unwrap_or_default()
+    value.map_or_default(|value| value.to_string())
 }
 
 /// Values in one cell.

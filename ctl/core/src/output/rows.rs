@@ -216,10 +216,7 @@ impl Row for Holding {
         let number = |revision: Option<u64>| {
             revision.map_or_else(|| "?".to_owned(), |revision| revision.to_string())
         };
-        let ended = self
-            .to_revision
-            .map(|to| to.to_string())
-            .unwrap_or_default();
+        let ended = self.to_revision.map_or_default(|to| to.to_string());
         vec![
             self.cidr.to_string(),
             self.pool.to_string(),

@@ -55,7 +55,7 @@ pub async fn run(context: &Context, export: &Export) -> Result<(), CliError> {
         Exported::Classes => ("Class", &[][..]),
     };
     // Classes hold no addresses, so a recovery does not read them.
-    let origin = Some(context.tenant()?.clone()).filter(|_| export.what != Exported::Classes);
+    let origin = (export.what != Exported::Classes).then_some(context.tenant()?.clone());
     let time = Time(clock::now_ms());
     let cluster = match context.client.tenant_recovery_show(context.tenant()?).await {
         Ok(answer) => answer.body.cluster_id,

@@ -192,7 +192,7 @@ impl ClaimSummary {
 /// The normalized MAC addresses of the label `mac`.
 pub(crate) fn labelled_macs(labels: &Labels) -> Vec<String> {
     let label = labels.0.get(MAC_LABEL);
-    label.map(|it| macs_in_label(it)).unwrap_or_default()
+    label.map_or_default(|it| macs_in_label(it))
 }
 
 /// The normalized label `dns-name`.

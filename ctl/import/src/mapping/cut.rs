@@ -250,7 +250,7 @@ impl MappedTables {
                 .iter()
                 .flat_map(|(_, table)| &self.tables[*table].mapping.columns)
             {
-                let cell = cells.get_mut(column.index).map(take).unwrap_or_default();
+                let cell = cells.get_mut(column.index).map_or_default(take);
                 replaced.extend(
                     column
                         .replacements
@@ -362,7 +362,7 @@ fn new_table(
 ) -> Result<(MappedTable, Vec<usize>), CliError> {
     let rows = &sheet.rows;
     let own = rows.index_of_line(place.lines.start)..rows.index_of_line(place.lines.end);
-    let written = place.heading.map(|at| rows.cells(at)).unwrap_or_default();
+    let written = place.heading.map_or_default(|at| rows.cells(at));
     let range = mapping.column_range();
     let mut grid = rows.with_headings(&vec![""; range.len()]);
     grid.first_column = range.start;

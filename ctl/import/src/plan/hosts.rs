@@ -43,11 +43,7 @@ pub(super) fn plan_claim(
     let location = RowRef {
         name: claim.name.clone().unwrap_or_default(),
         cidr: claim.cidr.clone().unwrap_or_default(),
-        pool: claim
-            .pool
-            .as_ref()
-            .map(ToString::to_string)
-            .unwrap_or_default(),
+        pool: claim.pool.as_ref().map_or_default(ToString::to_string),
         matching: host.matching,
         space: Some(space),
         suggested_space,

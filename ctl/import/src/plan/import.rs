@@ -44,7 +44,7 @@ pub(crate) fn plan_import(
             steps.extend(planner.finish_networks(pools));
         }
         let around = item.fact().and_then(Fact::claimed_around_others);
-        let held = around.map(|it| held(it, pools)).unwrap_or_default();
+        let held = around.map_or_default(|it| held(it, pools));
         steps.extend(planner.add(item, pools, &held));
     }
     steps.extend(planner.finish_networks(pools));

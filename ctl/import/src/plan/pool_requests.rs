@@ -20,11 +20,7 @@ impl NewPool {
         let location = RowRef {
             name: pool.name.clone(),
             cidr: pool.cidr.clone().unwrap_or_default(),
-            pool: pool
-                .parent
-                .as_ref()
-                .map(ToString::to_string)
-                .unwrap_or_default(),
+            pool: pool.parent.as_ref().map_or_default(ToString::to_string),
             space: pool.space.as_deref().and_then(|it| Name::new(it).ok()),
             networks: pool.resolved_cidrs.clone(),
             ..RowRef::new(origin)

@@ -81,7 +81,7 @@ pub(crate) fn differing_settings(subnet: &SubnetFact, pool: Option<&Pool>) -> Ve
     );
     add("routes", json!(routes(subnet)), &status["routes"]);
     // Ranges only grow: the server leases these addresses, and another server may lease the others.
-    let mut texts = pool.map(|it| it.dhcp_ranges.clone()).unwrap_or_default();
+    let mut texts = pool.map_or_default(|it| it.dhcp_ranges.clone());
     let present: Vec<Range> = texts.iter().filter_map(|it| address_range(it)).collect();
     let missing = Range::coalesce(
         subnet

@@ -322,8 +322,7 @@ mod tests {
                     ParsedRow::Claim(it) => {
                         let fault = it
                             .unreadable
-                            .map(|it| format!(" unreadable: {it}"))
-                            .unwrap_or_default();
+                            .map_or_default(|it| format!(" unreadable: {it}"));
                         format!("{line} {}{fault}", Value::from(it.fields))
                     }
                     ParsedRow::Class(fields) => format!("{line} class {}", Value::from(fields)),

@@ -49,8 +49,7 @@ impl ClassifiedTable {
             return self
                 .mapping
                 .place(0)
-                .map(|at| format!(", or edit the table at {at}"))
-                .unwrap_or_default();
+                .map_or_default(|at| format!(", or edit the table at {at}"));
         }
         let rows = lines
             .iter()

@@ -198,9 +198,7 @@ pub(super) fn network_fact(
             PoolFact::Label(key) => drop(details.labels.insert(key, value)),
         }
     }
-    let names = entry
-        .map(|at| block_names(entries, &entries.all[at]))
-        .unwrap_or_default();
+    let names = entry.map_or_default(|at| block_names(entries, &entries.all[at]));
     let id = details.labels.get(vlan::KEY).and_then(|it| id_in_text(it));
     let subnet = Subnet {
         space: entries.tables.spaces[space as usize].clone(),

@@ -204,8 +204,7 @@ fn check_masks(
             let (own, given) = (subnet.length(), planned.length());
             let source = stated
                 .get(&(space, planned))
-                .map(|it| format!(", as in {}", line_of(it[0], host)))
-                .unwrap_or_default();
+                .map_or_default(|it| format!(", as in {}", line_of(it[0], host)));
             let edit = if pool.is_pending {
                 String::new()
             } else {

@@ -356,8 +356,7 @@ impl ClassifiedTable {
                 .mapping
                 .space
                 .as_ref()
-                .map(ToString::to_string)
-                .unwrap_or_default();
+                .map_or_default(ToString::to_string);
         }
         let space = self.cells(row).first_with_meaning(&ColumnMeaning::Space);
         match normalize_heading(space).as_str() {

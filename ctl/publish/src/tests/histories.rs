@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ctl_servers::kea::{self, items};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::site::Site;
 use crate::kea::parse_published;

@@ -28,7 +28,7 @@ impl Row for NodeDigest {
     }
 
     fn cells(&self, _now_ms: u64) -> Vec<String> {
-        let of = |part: fn(&Digest) -> String| self.digest.as_ref().map(part).unwrap_or_default();
+        let of = |part: fn(&Digest) -> String| self.digest.as_ref().map_or_default(part);
         vec![
             self.endpoint.clone(),
             of(|shown| shown.revision.to_string()),

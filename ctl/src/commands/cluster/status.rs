@@ -56,7 +56,7 @@ fn format_cluster_status(cluster: &Cluster, readiness_lines: &[String], wide: bo
         "Cluster:  {id}\nLeader:   {leader}, term {}\n{}{}Seen by:  node {}, applied {} of {}, revision {}\n\n{}{}",
         cluster.term,
         state.unwrap_or_default(),
-        backup.map(format_backup_status).unwrap_or_default(),
+        backup.map_or_default(format_backup_status),
         cluster.node,
         cluster.applied_index,
         cluster.last_log_index,

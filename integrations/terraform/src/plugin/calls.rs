@@ -281,8 +281,6 @@ fn parse_resource_kind(type_name: &str) -> Result<ResourceKind, Status> {
 }
 
 fn decode_dynamic_value(encoded: Option<&DynamicValue>) -> Result<Value, Status> {
-    let bytes = encoded
-        .map(|one| one.msgpack.as_slice())
-        .unwrap_or_default();
+    let bytes = encoded.map_or_default(|one| one.msgpack.as_slice());
     value::decode_msgpack(bytes).map_err(|error| Status::invalid_argument(error.to_string()))
 }

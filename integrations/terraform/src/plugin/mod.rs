@@ -7,7 +7,6 @@ mod calls;
 mod encode;
 mod messages;
 
-use std::convert::Infallible;
 use std::env;
 use std::fs::Permissions;
 use std::io::{self, Write};
@@ -136,7 +135,7 @@ async fn serve_connection(
                 server.shutdown.notify_one();
             }
             let call = Box::pin(calls::route_grpc_request(&server.provider, request));
-            Ok::<_, Infallible>(call.await)
+            Ok::<_, !>(call.await)
         }
     });
     let builder = http2::Builder::new(TokioExecutor::new());

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ipam_types::prefix::{address_number, address_of_number};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use super::super::assignment::Assigner;

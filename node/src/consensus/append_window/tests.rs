@@ -1,5 +1,6 @@
 //! Tests the invariants of the append window against a follower that replies late, out of order, or not at all.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -165,7 +166,7 @@ fn commit_notification_has_no_reply_and_no_result() {
     stream.appends.close_channel();
     assert!(stream.poll().is_empty());
     assert!(stream.outcomes.is_done());
-    assert!(matches!(stream.link.wire.lock().as_slice(), [(_, None)]));
+    assert_matches!(stream.link.wire.lock().as_slice(), [(_, None)]);
 }
 
 #[test]

@@ -8,7 +8,6 @@ pub(crate) mod feed;
 mod page;
 mod stream;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use allocator::view::EventId;
@@ -42,7 +41,7 @@ pub(super) fn open_watch_stream(
         watcher,
         |mut watcher| async {
             let bytes = watcher.next_chunk().await?;
-            Some((Ok::<_, Infallible>(bytes), watcher))
+            Some((Ok::<_, !>(bytes), watcher))
         },
     )))
 }

@@ -355,10 +355,7 @@ async fn propose(
     write: SliceWrite,
     paths: &Paths,
 ) -> Result<Option<KubeObjectRecord>, Status> {
-    let record = write
-        .clusters()
-        .map(|it| it.record.clone())
-        .unwrap_or_default();
+    let record = write.clusters().map_or_default(|it| it.record.clone());
     let is_new = matches!(write, SliceWrite::Create(..));
     let command = Command::SliceWrite(Box::new(write));
     let problem = match propose_and_log_outcome(request, command, request.query.is_dry_run()?).await

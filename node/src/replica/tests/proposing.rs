@@ -1,5 +1,6 @@
 //! Tests of proposing commands on the leader and on followers: results, retries, size limits and dry runs.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use allocator::answer::Outcome;
@@ -127,7 +128,7 @@ async fn dry_run_returns_the_real_result_and_changes_nothing() {
     let (outcome, _) = cluster
         .propose_ok(2, create_claim_command("t", "p", "a"))
         .await;
-    assert!(matches!(outcome, Outcome::ClaimCreated(_)));
+    assert_matches!(outcome, Outcome::ClaimCreated(_));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

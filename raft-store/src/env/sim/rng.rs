@@ -1,7 +1,5 @@
 //! A small seeded random number generator for the simulation, which gives the same sequence on every platform.
 
-use std::convert::Infallible;
-
 use rand_core::{TryRng, utils};
 
 /// The generator `SplitMix64` (Steele, Lea, Flood 2014).
@@ -35,17 +33,17 @@ impl SimRng {
 }
 
 impl TryRng for SimRng {
-    type Error = Infallible;
+    type Error = !;
 
-    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+    fn try_next_u32(&mut self) -> Result<u32, !> {
         Ok((self.draw() >> 32) as u32)
     }
 
-    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+    fn try_next_u64(&mut self) -> Result<u64, !> {
         Ok(self.draw())
     }
 
-    fn try_fill_bytes(&mut self, dest: &mut [u8]) -> Result<(), Infallible> {
+    fn try_fill_bytes(&mut self, dest: &mut [u8]) -> Result<(), !> {
         utils::fill_bytes_via_next_word(dest, || self.try_next_u64())
     }
 }

@@ -142,7 +142,7 @@ impl StateIndexes {
 
     fn subtree_usage(&self, id: PoolId) -> SubtreeUsage {
         let index = self.pools.get(id_to_index(id)).and_then(Option::as_deref);
-        index.map(|index| index.subtree).unwrap_or_default()
+        index.map_or_default(|index| index.subtree)
     }
 }
 

@@ -144,7 +144,7 @@ fn route_for_operation(operation: &Operation, info: &SeededNodeState) -> Result<
         name: id.to_owned(),
         method: operation.method.as_str().parse()?,
         path: format!("{path}?{}", query.collect::<Vec<_>>().join("&")),
-        body: body.map(|body| body.to_string()).unwrap_or_default().into(),
+        body: body.map_or_default(|body| body.to_string()).into(),
         is_watch: id.starts_with("event_watch"),
         must_succeed: operation.method == api::routes::Method::Get || has_large_answer,
     })

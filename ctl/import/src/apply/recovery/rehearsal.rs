@@ -198,8 +198,7 @@ impl<'a> Rehearsal<'a> {
         self.result
             .pools()
             .get(name)
-            .map(|it| reserved_ranges(it, around.flat_map(reserved_routers)))
-            .unwrap_or_default()
+            .map_or_default(|it| reserved_ranges(it, around.flat_map(reserved_routers)))
     }
 
     /// The claims that have the block or the name of a new one.

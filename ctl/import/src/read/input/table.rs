@@ -8,7 +8,7 @@ use std::io::{self, BufRead, BufReader, Chain, Cursor, Read};
 use crate::grid::{HEADING_SEARCH_ROWS, InputRow, invalid_file_error, invalid_line_error};
 
 /// The supported delimiters.
-const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const DELIMITERS: [u8; 4] = *b",;\t|";
 /// Bytes from which the delimiter is chosen.
 const DELIMITER_SAMPLE_BYTES: usize = 1 << 16;
 

@@ -49,9 +49,7 @@ pub(super) fn parse_kubeslice_claims(item: &Value) -> Vec<ParsedRow> {
             .extend(status.map(|it| ("exported".to_owned(), it)));
         if !namespace.is_empty() {
             record.former_name = short;
-            record.space = Name::new(namespace)
-                .map(SpaceHint::IfPresent)
-                .unwrap_or_default();
+            record.space = Name::new(namespace).map_or_default(SpaceHint::IfPresent);
         }
         ParsedRow::Claim(Box::new(record))
     });

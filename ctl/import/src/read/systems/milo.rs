@@ -50,8 +50,7 @@ pub(super) fn parse_milo_claims(item: &Value) -> Vec<ParsedRow> {
     }
     let space = space
         .and_then(|it| Name::new(&it).ok())
-        .map(SpaceHint::Scope)
-        .unwrap_or_default();
+        .map_or_default(SpaceHint::Scope);
     vec![ParsedRow::Claim(Box::new(Record {
         fields,
         space,

@@ -44,7 +44,7 @@ impl AddressSpan {
     /// The smallest block that contains it.
     pub(crate) fn smallest_enclosing_block(self) -> Prefix {
         let differing = address_number(self.first) ^ address_number(self.last);
-        let host_bits = u8::try_from(u128::BITS - differing.leading_zeros()).unwrap_or(u8::MAX);
+        let host_bits = u8::try_from(differing.bit_width()).unwrap_or(u8::MAX);
         let length = Family::of(self.first).bits().saturating_sub(host_bits);
         Prefix::around(self.first, length).unwrap_or(Prefix::single(self.first))
     }

@@ -188,12 +188,12 @@ fn format_block(block: Prefix, text: &mut String) {
         write!(text, "{block}").ok();
         return;
     };
-    let mut digits = itoa::Buffer::new();
+    let mut digits = core::fmt::NumBuffer::new();
     for (octet, after) in address.octets().into_iter().zip(['.', '.', '.', '/']) {
-        text.push_str(digits.format(octet));
+        text.push_str(octet.format_into(&mut digits));
         text.push(after);
     }
-    text.push_str(digits.format(block.length()));
+    text.push_str(block.length().format_into(&mut digits));
 }
 
 /// Removes case and accents from a text.

@@ -101,7 +101,7 @@ fn reads(operation: &Operation, subnet: Subnet, revision: u64) -> Result<Vec<Cas
     let variables = operation
         .path
         .split('/')
-        .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+        .filter_map(|part| part.strip_circumfix('{', '}'));
     for variable in variables {
         let mut filled = Vec::new();
         for (name, tenant, path) in &paths {

@@ -62,7 +62,7 @@ pub(crate) async fn benchmark_growth(other: Option<&Path>) -> Result<(Table, Vec
             .map(|other| other[index].1.map(|cost| format_millis(cost.cpu)));
         table.add_row([
             case.name,
-            others.map(|costs| costs.join(", ")).unwrap_or_default(),
+            others.map_or_default(|costs| costs.join(", ")),
             format_millis(small.cpu),
             format_millis(large.cpu),
             format_decimal(large.cpu.div_duration_f64(small.cpu), 1),

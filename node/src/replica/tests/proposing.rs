@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use allocator::answer::Outcome;
 use futures::future::join_all;
+use raft_store::BackgroundOptions;
 use tokio::time::Instant;
 
 use super::cluster::{
@@ -12,6 +13,7 @@ use super::cluster::{
     is_tenant_not_found, parse_name, test_envelope,
 };
 use crate::batcher::COMMAND_BYTES_MAX;
+use crate::consensus::Timers;
 use crate::replica::{Consistency, ProposeError, ReadError};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -133,7 +135,7 @@ async fn dry_run_returns_the_real_result_and_changes_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_without_a_quorum_proposes_nothing() {
-    let mut cluster = TestCluster::start_new(3).await;
+    let mut cluster = TestCluster::start_stable(3, BackgroundOptions::default()).await;
     cluster.create_tenant_and_pool().await;
     let leader = cluster.leader().await;
     for id in (1..=3).filter(|id| *id != leader) {
@@ -144,7 +146,7 @@ async fn leader_without_a_quorum_proposes_nothing() {
     let before_lease = replica
         .propose(
             test_envelope(create_claim_command("t", "p", "a")),
-            Duration::from_millis(600),
+            Timers::SlowDisk.lease() + Duration::from_millis(300),
         )
         .await;
     assert!(

@@ -262,6 +262,106 @@ async fn scope_of_a_dhcp_server_without_a_dhcp_range_is_reported() {
 }
 
 #[tokio::test]
+async fn every_mention_of_dhcp_without_a_range_is_reported_unless_it_is_negative() {
+    let warning = "10.61.0.0/24 seems to use DHCP";
+    for (heading, cell, is_reported) in [
+        ("Notes", "clients get addresses by DHCP", true),
+        ("Notes", "DHCPv4 enabled", true),
+        ("Notes", "Windows scope 100-200", true),
+        ("DHCP", "oui", true),
+        ("DHCP", "yes (no reservations)", true),
+        ("DHCP enabled?", "Y", true),
+        ("Notes", "servers, no DHCP", false),
+        ("Notes", "DHCP off", false),
+        ("DHCP", "no", false),
+        ("DHCP", "static only", false),
+    ] {
+        let (outcome, _) = dry_run(&[], &network_with(heading, cell), "").await;
+        assert_eq!(
+            outcome.stderr.contains(warning),
+            is_reported,
+            "{cell}: {}",
+            outcome.stderr
+        );
+        assert!(!outcome.stderr.contains("more row"), "{}", outcome.stderr);
+    }
+    let text = "Name,IP,Remark\npc,10.61.0.6/24,\ndc,10.61.0.5/24,runs the DHCP server\n";
+    check(text, "", 0, &[warning]).await;
+    let text = "Pool name,Network,Excluded range\nlan,10.61.0.0/24,10.61.0.1-20\n";
+    check(text, "", 0, &[warning]).await;
+}
+
+#[tokio::test]
+async fn network_mask_or_dhcp_in_the_text_around_a_table_is_reported() {
+    let page = |text| format!("{text}\n\n| IP | Name |\n|---|---|\n| 10.66.0.2 | nas |\n");
+    for (text, warning) in [
+        (
+            "The LAN is 10.66.0.0/15, in two halves.",
+            "no pool is created for 10.66.0.0/15",
+        ),
+        (
+            "- Netmask: 255.255.254.0",
+            "mask 255.255.254.0, but no address",
+        ),
+        ("- Mask: `/23`", "mask /23, but no address"),
+        ("The rest is for DHCP.", "the text speaks of DHCP"),
+    ] {
+        check(&page(text), "", 0, &["warning: ", warning]).await;
+    }
+    let text = page("The LAN is 10.66.0.0/16 (255.255.0.0), without DHCP, since 1/20.");
+    let (outcome, _) = dry_run(&["10.66.0.0/16"], &text, "").await;
+    assert!(!outcome.stderr.contains("warning"), "{}", outcome.stderr);
+}
+
+#[tokio::test]
+async fn range_that_may_mean_something_else_is_reported() {
+    let half = "Name,Subnet,Pool Start,Pool End\na,10.61.0.0/24,10.61.0.100,10.61.0.199\nb,10.61.1.0/24,10.61.1.100,\n";
+    check(half, "", 0, &["10.61.1.100 in column", "only one end"]).await;
+    let bounds = network_with("Usable", "10.61.0.2 - 10.61.0.254");
+    check(
+        &bounds,
+        "--column Usable=reserved",
+        0,
+        &["leaves pool clerks no free address"],
+    )
+    .await;
+    let pair = "Name,Subnet\nlan,10.61.0.0/24\nlink,10.61.0.10-11\n";
+    check(pair, "", 0, &["becomes an empty pool"]).await;
+    let routers = "Subnet,First router,Last router\n10.61.0.0/24,10.61.0.1,10.61.0.254\n";
+    check(routers, "", 0, &["are read as the bounds"]).await;
+    let (outcome, _) = dry_run(
+        &[],
+        &routers.replace(" router", "_router"),
+        "--column First_router=reserved --column Last_router=reserved",
+    )
+    .await;
+    assert_eq!(
+        imported_blocks(&outcome, "claim"),
+        ["10.61.0.1/32", "10.61.0.254/32"]
+    );
+    let cisco = network_with("Excluded", "10.61.0.1 10.61.0.20");
+    check(
+        &cisco,
+        "--column Excluded=reserved",
+        1,
+        &["10.61.0.1-10.61.0.20", "replace in a mapping"],
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn several_mac_addresses_of_a_host_are_reported() {
+    let text = "Name,IP,MAC\nnas,10.66.0.5,old 02:00:00:00:00:01 new 02:00:00:00:00:02\n";
+    check(
+        text,
+        "",
+        0,
+        &["gets the MAC addresses 02:00:00:00:00:01, 02:00:00:00:00:02"],
+    )
+    .await;
+}
+
+#[tokio::test]
 async fn one_missing_mask_stops_at_its_line() {
     let text = "north,10.66.0.0,23\nsouth,10.66.2.0,23\neast,10.66.4.0,24\nwest,10.66.8.0,22\nannex,10.66.12.0,24\nplanned,10.66.16.0,\n";
     check(

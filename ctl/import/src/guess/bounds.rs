@@ -7,15 +7,13 @@ use ipam_types::prefix::Prefix;
 use super::classify::{ClassificationBasis, ClassifiedColumns};
 use crate::grid::{HEADING_SEARCH_ROWS, ImportTable};
 use crate::mapping::field::ColumnMeaning;
-use crate::mapping::vocabulary::RESERVED_RANGE_KEYWORDS;
+use crate::mapping::vocabulary::{DEVICE_WORDS, RESERVED_RANGE_KEYWORDS};
 use crate::text::address::{self, AddressItem, AddressSpan};
 use crate::text::bounds::{covers_whole_network, is_first_or_last_host};
 use crate::text::words::heading_has_any_word;
 
 /// The number of columns of networks that are compared with each other.
 const NETWORK_COLUMNS_MAX: usize = 8;
-/// Words in a heading for the devices that often have the first or last address of a network.
-const DEVICE_WORDS: &str = "switch sw svi firewall fw router vip hsrp vrrp server";
 
 impl ClassifiedColumns {
     /// Finds the columns of network addresses, and of first and last usable addresses, by their values.

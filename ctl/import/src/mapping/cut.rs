@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 use std::mem::take;
+use std::ops::Range;
 
 use ctl_core::failure::CliError;
 
@@ -37,7 +38,7 @@ pub(crate) struct MappedTables {
     pub(crate) tables: Vec<MappedTable>,
     /// The user has mapped the file that is being added.
     pub(crate) is_stated: bool,
-    /// The cells that a reader or the mapping leaves out.
+    /// The cells that a reader or the mapping leaves out, and the text outside the tables that has no address.
     pub(crate) left_out: Vec<ImportTable>,
     /// The first cell with an address that the mapping neither reads nor skips. It may have been added since.
     pub(crate) first_unmapped: Option<(SourceLine, String)>,
@@ -113,7 +114,20 @@ impl MappedTables {
         }
         self.tables.extend(tables.into_values());
         self.collect_left_out(rows, owners, &known);
+        self.collect_plain_text(rows, &taken);
         Ok(())
+    }
+
+    /// Keeps the rows that are in no table and have no address, because they may still speak of a mask or of DHCP.
+    fn collect_plain_text(&mut self, rows: &ImportTable, taken: &[Range<usize>]) {
+        let mut text = ImportTable::new(&rows.file, TableSource::Title, &[TITLE_CELLS_HEADING]);
+        for row in (0..rows.len()).filter(|row| taken[*row].is_empty()) {
+            let cells = rows.cells(row);
+            if !may_mention_addresses(&cells) {
+                text.push(rows.line(row), &cells);
+            }
+        }
+        self.left_out.extend((text.len() > 0).then_some(text));
     }
 
     /// The order of a list's keys may change, so its columns are found by their headings.

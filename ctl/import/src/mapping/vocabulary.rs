@@ -60,6 +60,9 @@ pub(crate) const QUANTITY_HEADING_WORDS: &str = "vlan vlans vid vni asn port por
 pub(crate) const EXTRA_INTERFACE_KEYWORDS: &str =
     "ilo idrac drac bmc ipmi oob vip mgmt management secondary";
 
+/// Words in a heading for the devices that often have the first or last address of a network.
+pub(crate) const DEVICE_WORDS: &str = "switch sw svi firewall fw router vip hsrp vrrp server";
+
 /// Headings of a column of last octets, besides those of addresses.
 pub(crate) const LAST_OCTET_HEADINGS: &str = "host hostno hostnr hostnum hostnumber hostid hostpart hostip octet lastoctet 4thoctet oktett letztesoktett";
 

@@ -334,7 +334,13 @@ fn explain_unimported(
             }
         }
     }
-    for grid in &entries.tables.ignored {
+    // Text without an address explains none.
+    for grid in entries
+        .tables
+        .ignored
+        .iter()
+        .filter(|it| it.origin != TableSource::Title)
+    {
         let reason = if grid.origin == TableSource::Unmapped {
             SkipReason::Unmapped
         } else {

@@ -370,7 +370,7 @@ fn new_left_free_finding(
             table.setting_without_addresses(column)
         )
     } else {
-        format!("{reserved} reserves such addresses")
+        format!("{reserved} reserves such addresses, and all ranges in that column")
     };
     AddressesLeftFree {
         is_fatal,

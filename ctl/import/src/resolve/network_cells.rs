@@ -135,8 +135,13 @@ pub(super) fn read_network_cell(
             (_, [_]) => return Err(RowFault::without_length(column, cell)),
             (_, several) => {
                 let blocks = joined(several).replace(',', ", ");
+                let otherwise = if several.iter().all(|it| it.is_single()) {
+                    "write their network with its prefix length".to_owned()
+                } else {
+                    format!("for each of {blocks}")
+                };
                 let text = format!(
-                    "{cell} is not a single network: if it has hosts, write a row for each with /32, and otherwise for each of {blocks}"
+                    "{cell} is not a single network: if it has hosts, write a row for each with /32, and otherwise {otherwise}"
                 );
                 return Err(RowFault::new(column, text));
             }

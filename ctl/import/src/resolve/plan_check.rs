@@ -40,6 +40,7 @@ enum Deviation {
     /// A text is cut to its limit. The field is the name of the text, such as "description".
     Cut(String),
     InvalidMac,
+    SeveralMacs,
     InvalidDnsName,
     ForeignName,
 }
@@ -342,6 +343,15 @@ fn find_cells_not_kept(entries: &Entries, entry: &AddressEntry, notes: &mut Find
     if let Some(written) = table.invalid_mac(&cells) {
         notes.add(Deviation::InvalidMac, location(), || {
             format!("{written:?} is not a MAC address, and is kept only as an annotation")
+        });
+    }
+    if let Some(macs) = entry_macs(entries, entry).filter(|it| it.len() > 1) {
+        notes.add(Deviation::SeveralMacs, location(), || {
+            format!(
+                "{} gets the MAC addresses {}; 'ipamctl publish' gives a host a fixed address only if it has one",
+                entry.span,
+                macs.join(", ")
+            )
         });
     }
     if let Some(written) = table

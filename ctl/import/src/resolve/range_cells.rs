@@ -15,7 +15,7 @@ use crate::grid::TableSource;
 use crate::inventory::pools::ImportPoolIndex;
 use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::mapping::vocabulary::{
-    RANGE_HEADING_WORDS, RESERVED_RANGE_KEYWORDS, guess_heading_meaning,
+    DEVICE_WORDS, RANGE_HEADING_WORDS, RESERVED_RANGE_KEYWORDS, guess_heading_meaning,
 };
 use crate::text::address::{AddressSpan, is_mac, possible_ranges};
 use crate::text::status_words::{is_date_or_time, says_only_dynamic};
@@ -43,7 +43,10 @@ pub(super) fn range_columns(table: &ClassifiedTable) -> Vec<RangeColumn> {
     let mut indexes = table.columns.order.clone();
     indexes.retain(|at| !table.is_native_column(*at) && columns[*at].is_for_ranges());
     let is_end = |at: usize, end: ColumnMeaning| {
-        indexes.contains(&at) && guess_heading_meaning(&columns[at].heading) == end
+        indexes.contains(&at)
+            && guess_heading_meaning(&columns[at].heading) == end
+            // `First router` and `Last router` are two devices, if the user says that they are reserved.
+            && !columns[at].is_reserved_device()
     };
     let found = indexes.iter().map(|&index| {
         let TableColumn {
@@ -71,6 +74,17 @@ pub(super) fn range_columns(table: &ClassifiedTable) -> Vec<RangeColumn> {
         }
     });
     found.collect()
+}
+
+impl TableColumn {
+    /// Whether the user has reserved a column whose heading names a device, and no range as in `DHCP server start`.
+    fn is_reserved_device(&self) -> bool {
+        let has_any = |words| heading_has_any_word(&self.heading, words);
+        self.is_literal
+            && has_any(DEVICE_WORDS)
+            && !has_any(RESERVED_RANGE_KEYWORDS)
+            && !has_any(RANGE_HEADING_WORDS)
+    }
 }
 
 impl RangeColumn {
@@ -102,11 +116,11 @@ impl RangeColumn {
         let field = match self.last {
             _ if is_read => String::new(),
             None => format!(
-                ". To import the column, use {}",
+                ". Then, to import the column, use {}",
                 table.column_setting(self.index, if is_dhcp { "dhcp-range" } else { kind })
             ),
             Some(last) => format!(
-                ". To import the columns, use {} and {}",
+                ". Then, to import the columns, use {} and {}",
                 table.column_setting(self.index, &format!("{kind}-first")),
                 table.column_setting(last, &format!("{kind}-last"))
             ),
@@ -121,7 +135,9 @@ impl RangeColumn {
         format!(
             "{:?} may mean that range. Write a range as FIRST-LAST and a single address as ADDRESS/32{}{field}{}",
             self.text(cells),
-            table.replacing_advice(self.index).unwrap_or_default(),
+            table.replacing_advice(self.index).unwrap_or_else(|| {
+                ", or rewrite such cells with replace in a mapping (--write-mapping)".to_owned()
+            }),
             ignore.unwrap_or_default()
         )
     }
@@ -169,7 +185,12 @@ impl RangeColumn {
             }
             None => pools.pools_within(name, block).next().is_some(),
         };
-        let mut ranges = possible_ranges(&text, near.span.first, self.expects_range).into_iter();
+        // Cisco writes an excluded range as its two ends, with a space between them.
+        let is_cisco_pair = text.split(' ').count() == 2
+            && !text.contains([',', ';', '\n'])
+            && heading_has_any_word(&cells.column(self.index).heading, "exclu");
+        let expects_range = self.expects_range || is_cisco_pair;
+        let mut ranges = possible_ranges(&text, near.span.first, expects_range).into_iter();
         ranges.find(|span| {
             let mut free = assignment
                 .holders

@@ -6,18 +6,24 @@ use std::collections::{HashMap, HashSet};
 use ipam_types::prefix::Address;
 
 use super::assignment::Assignment;
-use super::entries::Entries;
+use super::dhcp_hints::missing_dhcp_range_messages;
+use super::entries::{AddressEntry, Entries, EntryDisposition};
+use super::prose::{unused_mask_messages, unused_network_messages};
 use super::row_addresses::AddressRole;
 use crate::facts::findings::Findings;
 use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
 use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::mapping::network::TableNetwork;
-use crate::mapping::vocabulary::guess_heading_meaning;
-use crate::text::status_words::{is_yes, says_only_dynamic};
+use crate::mapping::vocabulary::{RESERVED_RANGE_KEYWORDS, guess_heading_meaning};
+use crate::text::address::{self, AddressItem};
+use crate::text::bounds::covers_whole_network;
 use crate::text::words::heading_has_any_word;
 
 /// Words in the heading of a column that may name a routing domain.
 const ROUTING_DOMAIN_WORDS: &str = "vpc vnet vcn vrf virtualnetwork";
+/// Words in a heading such as `First host`, which show that its column has a bound of the network and not a device.
+const BOUND_WORDS: &str =
+    "usable useable utilisable utilizable assignable valid host hosts ip address adresse range";
 
 pub(super) fn layout_warnings(
     assignment: &Assignment,
@@ -26,6 +32,9 @@ pub(super) fn layout_warnings(
     let messages = [
         nested_domain_messages(&assignment.entries),
         missing_dhcp_range_messages(&assignment.entries, pools),
+        unused_network_messages(&assignment.entries, pools),
+        unused_mask_messages(&assignment.entries, pools),
+        doubtful_range_messages(&assignment.entries, pools),
         network_heading_messages(assignment),
         gateway_as_host_messages(&assignment.entries),
         guessed_bounds_messages(assignment),
@@ -73,39 +82,58 @@ fn nested_domain_messages(entries: &Entries) -> Vec<String> {
     found.into_messages()
 }
 
-/// Warns of each network whose row says that it uses DHCP, and gives no range.
-fn missing_dhcp_range_messages(entries: &Entries, pools: &ImportPoolIndex) -> Vec<String> {
+/// Warns of ranges that are imported, but probably not as they are meant.
+fn doubtful_range_messages(entries: &Entries, pools: &ImportPoolIndex) -> Vec<String> {
     let mut found = Findings::new();
-    for entry in entries
-        .all
-        .iter()
-        .filter(|it| it.role == AddressRole::Network)
-    {
-        let cells = entries.tables.cells_of(entry.row);
-        let says_dhcp = |(at, cell): (usize, &str)| {
-            let is_on = is_yes(cell) || heading_has_any_word(cell, "all enabled");
-            says_only_dynamic(cell) || (is_on && says_only_dynamic(&cells.column(at).heading))
-        };
-        let has_range = entries
-            .of_row(entry.row)
-            .iter()
-            .any(|it| matches!(it.role, AddressRole::Range | AddressRole::Reserved));
-        // A DHCP server may describe its pool as a network with exclusions.
-        let is_scope = heading_has_any_word(&entries.column_of(entry).heading, "pool scope")
-            && cells
-                .non_empty()
-                .any(|(at, _)| heading_has_any_word(&cells.column(at).heading, "exclu"));
-        if cells.table.is_hand_written()
-            && entry.span.first.is_ipv4()
-            && (is_scope || (!has_range && cells.non_empty().any(says_dhcp)))
-            && !pools.overlaps_dhcp_range(entries.space_of(entry), entry.span)
-        {
-            found.add(entries.tables.table_index(entry.row), entries.tables.location(entry.row), || {
-                format!("{} seems to use DHCP, but gets no DHCP range, so ipamd may allocate leased addresses; set the range with 'ipamctl pool edit --dhcp-range'", entry.span)
+    let imported = entries.all.iter().filter(|it| {
+        it.disposition == EntryDisposition::Import
+            && entries.tables.table_of(it.row).is_hand_written()
+    });
+    for entry in imported {
+        if let Some((kind, text)) = range_doubt(entries, entry, pools) {
+            let table = entries.tables.table_index(entry.row);
+            found.add((table, kind), entries.tables.location(entry.row), || {
+                format!("{} {text}", entry.span)
             });
         }
     }
     found.into_messages()
+}
+
+/// The kind of doubt about an entry, and the rest of the sentence that begins with its addresses.
+fn range_doubt(
+    entries: &Entries,
+    entry: &AddressEntry,
+    pools: &ImportPoolIndex,
+) -> Option<(&'static str, String)> {
+    let (column, span) = (entries.column_of(entry), entry.span);
+    let is_end = |it: &ColumnMeaning| matches!(it, ColumnMeaning::First | ColumnMeaning::Last);
+    match entry.role {
+        AddressRole::Reserved if span.first == span.last => {
+            let is_half = is_end(&column.meaning)
+                || (is_end(&guess_heading_meaning(&column.heading))
+                    && heading_has_any_word(&column.heading, RESERVED_RANGE_KEYWORDS));
+            is_half.then(|| ("half", format!(
+                "in column {:?} may be only one end of a range, whose other addresses stay free; write both ends",
+                column.heading
+            )))
+        }
+        AddressRole::Reserved if !entry.is_dhcp && column.is_literal => {
+            let (block, pool) = entries.pool_of(entry, pools)?;
+            covers_whole_network(span, block, |_| true).then(|| ("whole", format!(
+                "is reserved, and leaves pool {} no free address; if these are only its bounds, give column {:?} the field ignore",
+                pool.name, column.heading
+            )))
+        }
+        AddressRole::Network if entry.block().length() + 1 == entry.block().family().bits() => {
+            let cell = entries.tables.cells_of(entry.row).at(entry.column as usize);
+            let items = address::scan_for_addresses(cell).items;
+            matches!(items[..], [AddressItem::Range(..)]).then(|| ("pair", 
+                "becomes an empty pool; if hosts have these two addresses, write a row for each with /32".to_owned()
+            ))
+        }
+        _ => None,
+    }
 }
 
 /// Warns of a table that has a column for each of several networks, and gives each row one last octet for all of them.
@@ -164,7 +192,7 @@ fn gateway_as_host_messages(entries: &Entries) -> Vec<String> {
     messages
 }
 
-/// Warns of two columns that are taken for the bounds of their networks only because of their values. They may be two devices.
+/// Warns of two columns that are taken for the bounds of their networks although their headings do not say so. They may be two devices.
 fn guessed_bounds_messages(assignment: &Assignment) -> Vec<String> {
     let (entries, mut messages) = (&assignment.entries, Vec::new());
     for table in entries.tables.all.iter().filter(|it| it.grid.len() > 0) {
@@ -174,10 +202,12 @@ fn guessed_bounds_messages(assignment: &Assignment) -> Vec<String> {
                 .map(|at| &table.columns.columns[at])
                 .iter()
                 .all(|it| {
+                    let names_bound = guess_heading_meaning(&it.heading) != ColumnMeaning::Other
+                        && heading_has_any_word(&it.heading, BOUND_WORDS);
                     it.usage == Usage::Plain
                         && !it.is_literal
                         && it.content.addresses > 0
-                        && guess_heading_meaning(&it.heading) == ColumnMeaning::Other
+                        && !names_bound
                 });
             if is_guessed && own.iter().all(|it| it.column as usize != first) {
                 let [one, other] = [first, last].map(|at| table.column_setting(at, "reserved"));

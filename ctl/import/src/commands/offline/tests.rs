@@ -366,6 +366,7 @@ fn only_qualified_names_and_valid_macs_become_host_labels() {
          10.1.0.3,my_pc.example.org,,,$INCLUDE x\n10.1.0.4,nas,,,02-00-5E-AA-00-04; 02-00-5E-AA-00-05\n",
         &expect![[r#"
             f, line 3: "00:00:00:00:00:00" is not a MAC address, and is kept only as an annotation (1 more row like it: line 4)
+            f, line 5: 10.1.0.4 gets the MAC addresses 02:00:5e:aa:00:04, 02:00:5e:aa:00:05; 'ipamctl publish' gives a host a fixed address only if it has one
             f, line 4: "my_pc.example.org" is not a valid host name with a domain, so the claim gets no DNS name
             2 claim {"cidr":"10.1.0.1/32","labels":{"dns-name":"pc.example.org","fqdn":"PC.Example.org.","mac":"02:00:5e:aa:00:01"},"name":"jo.doe"}
             3 claim {"annotations":{"writtenDnsName":"db","writtenMac":"00:00:00:00:00:00"},"cidr":"10.1.0.2/32","labels":{"dns-name":"db.example.org"},"name":"db.example.org"}

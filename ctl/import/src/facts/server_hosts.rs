@@ -44,6 +44,18 @@ impl MergedHost {
             .collect()
     }
 
+    /// A note if the host's name has characters that a DNS name cannot have, such as the underscore that dnsmasq allows.
+    pub(crate) fn invalid_name_note(&self) -> Option<String> {
+        let is_allowed = |it: char| it.is_ascii_alphanumeric() || "-.".contains(it);
+        let is_published = self.sources.contains(&HostSource::Reservation);
+        (is_published && self.dns_names.is_empty() && !self.name.chars().all(is_allowed)).then(|| {
+            format!(
+                "{}: {} loses its host name {:?}, because a DNS name has only ASCII letters, digits, hyphens and dots; give it another with 'ipamctl claim edit --dns-name'",
+                self.at, self.address, self.name
+            )
+        })
+    }
+
     /// The host as evidence. A server knows no claim's name or owner, so it never names the holder.
     pub(crate) fn into_fact(self, space: &Name) -> Fact {
         let (names, block) = (BlockNames::new(&self.name), Prefix::single(self.address));

@@ -212,6 +212,9 @@ impl<'a> HostPlanner<'a> {
         let mut steps: Vec<_> = texts
             .map(|it| HostStep::Contradiction(location.clone(), it.clone()))
             .collect();
+        if let Some(note) = host.invalid_name_note() {
+            steps.push(HostStep::Import(ImportStep::Note(note)));
+        }
         let (labels, placement) = (
             host.labels(dns_name.ok().flatten()),
             content.missing_placement(host, existing),

@@ -173,6 +173,38 @@ groups:
           summary: "The load balancer controller at {{ $labels.instance }} is failing"
           description: "New Services may get no address. The log of the Deployment ipamd-load-balancers gives the cause. Runbook: `ipamctl runbook IPAMLoadBalancerControllerFailing`"
 
+  # The node exporter on a DNS or DHCP server reads these metrics from the `metrics_file` of `ipamctl publish --follow`.
+  - name: ipamd-publish
+    rules:
+      - alert: IPAMPublishWarnings
+        # The wait lets an operator finish a change that takes several edits.
+        expr: ipam_publish_warnings > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.output }} on {{ $labels.instance }} has open warnings: {{ $value }}"
+          description: "A host may have lost a record or its address. Run `ipamctl publish {{ $labels.config }}` there to list the warnings. Runbook: `ipamctl runbook IPAMPublishWarnings`"
+
+      - alert: IPAMPublishSubnetHeld
+        expr: ipam_publish_held_subnets > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.output }} on {{ $labels.instance }} holds back subnets: {{ $value }}"
+          description: "Edits in these subnets do not reach the server. Run `ipamctl publish {{ $labels.config }}` there to see the cause. Runbook: `ipamctl runbook IPAMPublishSubnetHeld`"
+
+      - alert: IPAMPublishStale
+        # The file outlives the follower, so this also fires if the follower has stopped.
+        expr: time() - ipam_publish_last_success_timestamp_seconds > 300
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.output }} on {{ $labels.instance }} is not being published"
+          description: "Edits do not reach the server, which goes on with its last files. Read `journalctl -u ipamd-publish` there. Runbook: `ipamctl runbook IPAMPublishStale`"
+
   - name: ipamd-cluster
     rules:
       - alert: IPAMNodeDown

@@ -126,6 +126,7 @@ const LAYERS: &[(&str, &[ModuleLayer])] = &[
             ("command", &["inventory", "mirror"]),
             ("install", &["inventory", "mirror"]),
             ("migrate", &["mirror"]),
+            ("continuity", &["mirror"]),
             ("publisher", &["mirror"]),
             ("follow", &[]),
         ],

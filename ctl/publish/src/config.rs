@@ -22,6 +22,14 @@ pub(crate) const LEASE_SECONDS_DEFAULT: u32 = 3_600;
 const LEASE_SECONDS_MIN: u32 = 120;
 const REMOVED_PERCENT_MAX_DEFAULT: u8 = 50;
 
+/// The content of the configuration file.
+#[derive(Debug)]
+pub(crate) struct PublishConfig {
+    pub(crate) outputs: Vec<OutputConfig>,
+    /// The file to which a follower writes its metrics.
+    pub(crate) metrics_file: Option<PathBuf>,
+}
+
 /// The files of one server, which are checked and replaced together.
 #[derive(Debug)]
 pub(crate) struct OutputConfig {
@@ -95,6 +103,7 @@ struct RawZoneConfig {
 #[derive(Deserialize, Default)]
 #[serde(default, deny_unknown_fields)]
 struct ConfigFile {
+    metrics_file: Option<PathBuf>,
     dns: Vec<RawOutputConfig>,
     kea: Vec<RawOutputConfig>,
     dnsmasq: Vec<RawOutputConfig>,
@@ -133,6 +142,8 @@ enum ConfigError {
     NoOutput,
     #[error("{0} is written twice, or is also a static_file or an original_file")]
     WrittenTwice(PathBuf),
+    #[error("metrics_file must end in .prom, or the node exporter does not read it")]
+    MetricsExtension,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -159,8 +170,8 @@ enum InvalidOutput {
     NoZones,
 }
 
-/// The outputs of the file at an absolute path.
-pub(crate) fn load_publish_config(path: &Path) -> Result<Vec<OutputConfig>, CliError> {
+/// Reads the file at an absolute path.
+pub(crate) fn load_publish_config(path: &Path) -> Result<PublishConfig, CliError> {
     let text = std::fs::read_to_string(path).map_err(|source| CliError::Local {
         what: format!("cannot read {}", path.display()),
         source,
@@ -169,8 +180,20 @@ pub(crate) fn load_publish_config(path: &Path) -> Result<Vec<OutputConfig>, CliE
         .map_err(|reason| CliError::File(format!("{}: {reason}", path.display())))
 }
 
-fn parse_publish_config(text: &str, directory: &Path) -> Result<Vec<OutputConfig>, ConfigError> {
-    let ConfigFile { dns, kea, dnsmasq } = toml::from_str(text)?;
+fn parse_publish_config(text: &str, directory: &Path) -> Result<PublishConfig, ConfigError> {
+    let ConfigFile {
+        metrics_file,
+        dns,
+        kea,
+        dnsmasq,
+    } = toml::from_str(text)?;
+    let metrics_file = metrics_file.map(|path| directory.join(path));
+    if metrics_file
+        .as_ref()
+        .is_some_and(|it| it.extension().is_none_or(|it| it != "prom"))
+    {
+        return Err(ConfigError::MetricsExtension);
+    }
     let mut outputs = Vec::new();
     for (kind, tables) in [("dns", dns), ("kea", kea), ("dnsmasq", dnsmasq)] {
         for (index, table) in tables.into_iter().enumerate() {
@@ -187,11 +210,15 @@ fn parse_publish_config(text: &str, directory: &Path) -> Result<Vec<OutputConfig
     paths.extend(formats().flat_map(ServerFormat::original_files).flatten());
     if let Some(path) = formats()
         .flat_map(ServerFormat::generated_files)
+        .chain(metrics_file.as_deref())
         .find(|path| !paths.insert(path))
     {
         return Err(ConfigError::WrittenTwice(path.to_owned()));
     }
-    Ok(outputs)
+    Ok(PublishConfig {
+        outputs,
+        metrics_file,
+    })
 }
 
 impl RawOutputConfig {
@@ -327,6 +354,14 @@ fn parse_zones(
 }
 
 impl OutputConfig {
+    /// The path of Kea's control socket, if the output has one.
+    pub(crate) fn kea_socket(&self) -> Option<&Path> {
+        match &self.server {
+            Some(ServerEndpoint::Kea(socket)) => Some(socket),
+            _ => None,
+        }
+    }
+
     /// What is known of it after a successful run.
     pub(crate) fn success_word(&self) -> &'static str {
         if self.server.is_some() {

@@ -14,7 +14,7 @@ use crate::inventory::{InventoryHost, InventorySelection, short_grace_warnings};
 use crate::left_out::LeftOut;
 use crate::pool_options::{PoolOptions, as_ipv4};
 use crate::served::{ServedDhcp, rightful_holder};
-use crate::warning::Warnings;
+use crate::warning::{Severity, Warnings};
 
 /// No two overlap.
 pub(crate) type DhcpSubnets<'a> = BTreeMap<Prefix, DhcpSubnet<'a>>;
@@ -110,6 +110,10 @@ pub(crate) fn build_dhcp_subnets<'a>(
             .flat_map(|it| &it.warnings)
             .collect();
         warnings.extend(shortfalls.into_iter().cloned());
+        let notes: BTreeSet<&String> = subnet.all_options.iter().flat_map(|it| &it.notes).collect();
+        for note in notes {
+            warnings.push_note(note.clone());
+        }
     }
     subnets
 }
@@ -252,7 +256,13 @@ impl<'a> DhcpSubnet<'a> {
     ) {
         let (subnet, pool) = (cidr.subnet.0, options.pool);
         if !range.first.is_ipv4() || !range.without([subnet.into()]).is_empty() {
-            warnings.push(format!(
+            // An IPv6 range is for a DHCPv6 server, which no output configures.
+            let severity = if range.first.is_ipv4() {
+                Severity::Warning
+            } else {
+                Severity::Note
+            };
+            warnings.push_as(severity, None, format!(
                 "pool {}: the range {range} is left out: it is not in an IPv4 subnet of the pool",
                 pool.name
             ));

@@ -11,6 +11,7 @@ use crate::drift::{Baseline, StaticEffect};
 use crate::error::FileError;
 use crate::hold::Holds;
 use crate::inventory::InventorySelection;
+use crate::loss::Withdrawals;
 use crate::warning::Warnings;
 
 /// What an output is drafted from, besides its static files.
@@ -31,6 +32,7 @@ pub(crate) struct OutputDraft<'a> {
     /// The subnets for which the files have what is on disk.
     pub(crate) holds: Holds,
     pub(crate) effects: Vec<StaticEffect>,
+    pub(crate) withdrawals: Withdrawals,
     /// The files that its static files include.
     pub(crate) includes: Vec<PathBuf>,
 }

@@ -12,9 +12,10 @@ use futures::future::try_join_all;
 use ipam_types::name::Name;
 use tokio::time::{Instant, sleep};
 
-use crate::config::{self, OutputConfig};
+use crate::config::{self, OutputConfig, PublishConfig};
 use crate::error::PublishError;
 use crate::inventory::InventorySelection;
+use crate::metrics::MetricsFile;
 use crate::migrate::{self, MigrationError};
 use crate::mirror::InventoryMirror;
 use crate::publisher::{Policy, Publisher, note_error};
@@ -44,7 +45,10 @@ pub async fn run(context: &Context, config: &Path, mode: Mode) -> Result<(), Cli
         what: format!("cannot find {}", config.display()),
         source,
     })?;
-    let outputs = config::load_publish_config(&config)?;
+    let PublishConfig {
+        outputs,
+        metrics_file,
+    } = config::load_publish_config(&config)?;
     let policy = match &mode {
         Mode::WriteStatic => {
             return run_migration(context, &outputs, migrate::write_static_files).await;
@@ -57,13 +61,20 @@ pub async fn run(context: &Context, config: &Path, mode: Mode) -> Result<(), Cli
     };
     let mut tenants: BTreeMap<&Name, Vec<Publisher<'_>>> = BTreeMap::new();
     for output in &outputs {
-        let publisher = Publisher::new(output, &config, policy, &note);
+        let publisher = Publisher::new(output, &outputs, &config, policy, &note);
         tenants.entry(&output.tenant).or_default().push(publisher);
     }
     if mode == Mode::Follow {
+        let metrics = metrics_file.map(|path| MetricsFile::new(&path, &config));
+        let metrics = metrics.as_ref();
+        if let Some(metrics) = metrics {
+            let statuses = tenants.values().flatten().map(|it| (it.output, it.status));
+            let written = metrics.update(statuses);
+            written.map_err(|cause| CliError::File(format!("metrics_file: {cause}")))?;
+        }
         let followers = tenants.iter_mut();
-        let followers =
-            followers.map(|(tenant, publishers)| follow_tenant(context, tenant, publishers));
+        let followers = followers
+            .map(|(tenant, publishers)| follow_tenant(context, tenant, publishers, metrics));
         return try_join_all(followers).await.map(|_| ());
     }
     for (&tenant, publishers) in &mut tenants {
@@ -145,6 +156,7 @@ async fn follow_tenant(
     context: &Context,
     tenant: &Name,
     publishers: &mut [Publisher<'_>],
+    metrics: Option<&MetricsFile>,
 ) -> Result<!, CliError> {
     let mut is_failing = false;
     loop {
@@ -154,7 +166,7 @@ async fn follow_tenant(
             Ok(_) => {
                 is_failing = false;
                 note(&format!("following tenant {tenant}"));
-                let Err(failure) = publish_changes(&mut mirror, publishers).await;
+                let Err(failure) = publish_changes(&mut mirror, publishers, metrics).await;
                 failure
             }
             Err(failure) => failure,
@@ -174,8 +186,9 @@ async fn follow_tenant(
 async fn publish_changes(
     mirror: &mut InventoryMirror,
     publishers: &mut [Publisher<'_>],
+    metrics: Option<&MetricsFile>,
 ) -> Result<!, CliError> {
-    let mut has_changed = true;
+    let (mut has_changed, mut is_metrics_file_failing) = (true, false);
     let mut probe_at = Instant::now() + POLL_AND_RETRY_INTERVAL;
     loop {
         let is_probe = Instant::now() >= probe_at;
@@ -186,6 +199,14 @@ async fn publish_changes(
         }
         if is_probe {
             probe_at = Instant::now() + POLL_AND_RETRY_INTERVAL;
+            publishers.iter_mut().for_each(Publisher::confirm_success);
+            let statuses = publishers.iter().map(|it| (it.output, it.status));
+            // Publishing goes on. The stale file raises the alert.
+            let failure = metrics.and_then(|it| it.update(statuses).err());
+            if let Some(cause) = failure.as_ref().filter(|_| !is_metrics_file_failing) {
+                note(&format!("error: metrics_file: {cause}"));
+            }
+            is_metrics_file_failing = failure.is_some();
         }
         mirror.wait_until_stale(probe_at).await?;
         has_changed = mirror.refresh().await?;

@@ -71,6 +71,10 @@ impl Holds {
         self.0.is_empty()
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
     pub(crate) fn overlaps(&self, block: Prefix) -> bool {
         if self.is_empty() {
             return false;

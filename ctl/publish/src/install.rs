@@ -33,14 +33,16 @@ pub(crate) async fn lock_publish_config(config: &Path) -> Result<File, FileError
     }
 }
 
-/// Returns the check's warnings.
+/// Returns the check's warnings. Each of the `unchanged` files is checked as its own candidate.
 pub(crate) async fn check_files(
     changes: &[(&FileDraft<'_>, CandidateFile)],
+    unchanged: &[&FileDraft<'_>],
     check: &HookCommand,
 ) -> Result<Vec<String>, HookError> {
     let subjects = changes
         .iter()
-        .map(|(draft, candidate)| hook_target_file(draft, &candidate.path));
+        .map(|(draft, candidate)| hook_target_file(draft, &candidate.path))
+        .chain(unchanged.iter().map(|it| hook_target_file(it, it.file)));
     let subjects: Vec<HookTargetFile<'_>> = subjects.collect();
     let mut warnings = Vec::new();
     for batch in check.batches(&subjects) {

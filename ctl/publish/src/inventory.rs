@@ -9,9 +9,10 @@ use api::fields::ClaimPurpose;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, parse_dns_name, parse_mac};
 use api::network_config::{Dns, Route};
 use api::pool_selector::{MatchOperator, PoolSelector};
+use api::scalar::Hex128;
 use api::views::{self, Claim, ResolvedCidr};
 use ctl_servers::DHCP_RANGE_LABEL;
-use ipam_types::command::Range;
+use ipam_types::command::{FormerUse, Range};
 use ipam_types::lifecycle::ReclaimPolicy;
 use ipam_types::name::Name;
 use ipam_types::prefix::{Address, Prefix};
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::PublishError;
 use crate::left_out::LeftOut;
+use crate::loss::{HostRecord, RecordKind};
 use crate::warning::Warnings;
 
 #[derive(Debug, Default)]
@@ -27,6 +29,8 @@ pub(crate) struct Inventory {
     pub(crate) hosts: BTreeMap<Name, InventoryHost>,
     /// The pool and block of every claim. Events update it directly, so it is only for warnings.
     pub(crate) claimed: BTreeMap<Name, (String, Prefix)>,
+    /// The cluster from which it was read; `None` if that is older than 0.6.0.
+    pub(crate) cluster_id: Option<Hex128>,
 }
 
 /// What outputs need of a pool. It has no usage figures, so it stays equal while claims come and go outside its ranges.
@@ -37,6 +41,8 @@ pub(crate) struct InventoryPool {
     pub(crate) dhcp_ranges: Vec<Range>,
     /// Its DHCP ranges without the claims and gateways in them.
     pub(crate) leasable_ranges: Vec<Range>,
+    /// The addresses that have left its DHCP ranges, and are still reserved.
+    pub(crate) former_ranges: Vec<FormerRange>,
     /// Its next hops and exclusions, which a labelled reservation may cover.
     pub(crate) never_leased: Vec<Range>,
     pub(crate) dns: Dns,
@@ -50,12 +56,22 @@ pub(crate) struct InventoryPool {
     grace_seconds: u32,
     reclaim_policy: ReclaimPolicy,
     retention_seconds_max: u32,
+    /// When its settings were last edited.
+    pub(crate) updated_at_ms: u64,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct FormerRange {
+    pub(crate) range: Range,
+    /// When the pool frees the addresses; `None` if an operator must reclaim them.
+    pub(crate) reclaim_at_ms: Option<u64>,
 }
 
 /// A claim with a label that some output publishes.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct InventoryHost {
     pub(crate) claim: Name,
+    /// The name of its pool, or `TENANT/NAME` for another tenant's pool, which no output selects.
     pub(crate) pool: String,
     pub(crate) block: Prefix,
     /// Its DNS name, or why the label is invalid.
@@ -143,6 +159,12 @@ impl Inventory {
         hosts
     }
 
+    /// Whether an output with this space and selector covers the pool of that name.
+    pub(crate) fn is_selected(&self, pool: &str, space: &Name, selector: &PoolSelector) -> bool {
+        let pool = self.pools.get(pool);
+        pool.is_some_and(|it| it.space == *space && self.pool_matches_selector(it, selector))
+    }
+
     /// A pool also has the labels of its ancestors, so that hosts stay selected when a child pool takes them in.
     fn pool_matches_selector(&self, pool: &InventoryPool, selector: &PoolSelector) -> bool {
         let value_of = |key: &String| {
@@ -184,17 +206,8 @@ impl Inventory {
             .collect();
         let pools = self.pools.values().filter(|pool| pool.space == *space);
         let cidrs = pools.clone().flat_map(|pool| &pool.cidrs);
-        let free = cidrs
-            .clone()
-            .map(|it| (Range::from(it.cidr.0), AddressUse::Free));
-        let special = cidrs.flat_map(|it| {
-            [it.subnet.0.first(), it.subnet.0.last()]
-                .into_iter()
-                .chain(it.gateway)
-        });
-        let reserved = special
-            .map(Range::single)
-            .chain(pools.flat_map(|pool| &pool.never_leased).copied());
+        let free = cidrs.map(|it| (Range::from(it.cidr.0), AddressUse::Free));
+        let reserved = pools.flat_map(InventoryPool::reserved_addresses);
         for (range, usage) in free.chain(reserved.map(|it| (it, AddressUse::Unavailable))) {
             for (_, it) in uses.range_mut(range.first..=range.last) {
                 *it = usage.clone();
@@ -236,7 +249,8 @@ impl Inventory {
 
     /// Whether each host lies in the pool that it names. Otherwise the plan changed between two reads.
     pub(crate) fn is_consistent(&self) -> bool {
-        self.hosts.values().all(|host| {
+        let mut own = self.hosts.values().filter(|host| !host.pool.contains('/'));
+        own.all(|host| {
             let pool = self.pools.get(&host.pool);
             pool.is_some_and(|pool| pool.cidr_containing(host.block).is_some())
         })
@@ -247,6 +261,27 @@ impl InventorySelection<'_> {
     /// While there is one, a recovery has not ended, and hosts or pools may be missing.
     pub(crate) fn closed_pool(&self) -> Option<&InventoryPool> {
         self.pools.iter().copied().find(|pool| pool.is_closed)
+    }
+
+    /// Those of the addresses that a DHCP server of the space may lease to any client.
+    pub(crate) fn leasable_addresses(&self, addresses: &BTreeSet<Address>) -> BTreeSet<Address> {
+        if addresses.is_empty() {
+            return BTreeSet::new();
+        }
+        let hosts = self.hosts.iter().chain(&self.unselected_hosts);
+        let labelled = hosts.filter(|(host, _)| host.has_range_label && host.is_reservation);
+        let labelled = labelled.map(|(host, pool)| (Range::from(host.block), *pool));
+        let pools = self.pools.iter().chain(&self.unselected_pools);
+        let ranges = pools.flat_map(|pool| pool.leasable_ranges.iter().map(|it| (*it, *pool)));
+        let leasable = ranges.chain(labelled).flat_map(|(range, pool)| {
+            let inside = addresses.range(range.first..=range.last).copied();
+            inside.filter(|address| {
+                !pool
+                    .reserved_addresses()
+                    .any(|it| it.overlaps(Range::single(*address)))
+            })
+        });
+        leasable.collect()
     }
 }
 
@@ -288,11 +323,20 @@ impl InventoryPool {
             .filter_map(|it| it.gw.as_ref());
         let excluded = pool.exclude.iter().map(|it| &it.addresses);
         let mut conditions = status.conditions.iter();
+        let former = status.former_addresses.iter().flatten();
+        let former = former.filter(|it| it.was == FormerUse::DhcpRange.as_str());
+        let former = former.filter_map(|it| {
+            Some(FormerRange {
+                range: address_range(&it.addresses)?,
+                reclaim_at_ms: it.reclaim_at.map(|time| time.0),
+            })
+        });
         Self {
             name: pool.name,
             cidrs: status.cidrs,
             dhcp_ranges: parse_ranges(&pool.dhcp_ranges),
             leasable_ranges: parse_ranges(&status.leasable_ranges),
+            former_ranges: former.collect(),
             never_leased: next_hops
                 .chain(excluded)
                 .filter_map(|it| address_range(it))
@@ -307,7 +351,25 @@ impl InventoryPool {
             grace_seconds: pool.grace_seconds.unwrap_or(0),
             reclaim_policy: pool.reclaim_policy.unwrap_or_default(),
             retention_seconds_max: pool.max_retention_seconds.unwrap_or(u32::MAX),
+            updated_at_ms: status.updated_at.0,
         }
+    }
+
+    /// The addresses that no claim or DHCP client gets: the ends of its subnets, its gateways, next hops and exclusions.
+    pub(crate) fn reserved_addresses(&self) -> impl Iterator<Item = Range> {
+        let special = self.cidrs.iter().flat_map(|it| {
+            [it.subnet.0.first(), it.subnet.0.last()]
+                .into_iter()
+                .chain(it.gateway)
+        });
+        special
+            .map(Range::single)
+            .chain(self.never_leased.iter().copied())
+    }
+
+    /// Whether the pool has an address of the range.
+    pub(crate) fn overlaps(&self, range: Range) -> bool {
+        self.cidrs.iter().any(|it| range.overlaps(it.cidr.0.into()))
     }
 
     /// The CIDR that contains the block.
@@ -317,16 +379,19 @@ impl InventoryPool {
 }
 
 impl InventoryHost {
-    /// `None` if the claim has nothing to publish, or its block is from another tenant's pool.
+    /// `None` if the claim has nothing to publish.
     pub(crate) fn new(claim: &Claim) -> Option<Self> {
         let (labels, status) = (&claim.labels.0, &claim.status);
         let label = |key| labels.get(key).filter(|value| !value.is_empty());
         let (name, mac) = (label(DNS_NAME_LABEL), label(MAC_LABEL));
         let has_range_label = labels.contains_key(DHCP_RANGE_LABEL);
         let has_label = name.is_some() || mac.is_some() || has_range_label;
-        (has_label && status.pool.tenant.is_none()).then(|| Self {
+        has_label.then(|| Self {
             claim: claim.name.clone(),
-            pool: status.pool.name.clone(),
+            pool: match &status.pool.tenant {
+                Some(tenant) => format!("{tenant}/{}", status.pool.name),
+                None => status.pool.name.clone(),
+            },
             block: status.allocated_cidr.0,
             name: name.map(|text| parse_dns_name(text)),
             mac: mac.map(|text| parse_mac(text)),
@@ -338,6 +403,25 @@ impl InventoryHost {
             generation: status.generation,
             grace_seconds: claim.grace_seconds,
             reclaim_policy: claim.reclaim_policy,
+        })
+    }
+
+    /// Its DNS name and its MAC address, as far as they are valid.
+    pub(crate) fn valid_labels(&self) -> impl Iterator<Item = &str> {
+        let labels = [&self.name, &self.mac].into_iter();
+        labels.filter_map(|it| it.as_ref()?.as_deref().ok())
+    }
+
+    /// The record of that kind which its labels ask for, if they do.
+    pub(crate) fn record(&self, kind: RecordKind) -> Option<HostRecord> {
+        let label = match kind {
+            RecordKind::Forward | RecordKind::Reverse => &self.name,
+            RecordKind::FixedAddress => &self.mac,
+        };
+        Some(HostRecord {
+            address: self.block.first(),
+            label: label.clone()?.ok()?,
+            kind,
         })
     }
 
@@ -398,8 +482,10 @@ pub(crate) fn short_grace_warnings<'a>(
             *least = (kept.min(least.0), seconds.max(least.1));
         }
     }
-    let warning = |(pool, (kept, seconds))| {
-        format!("pool {pool}: a grace period of {kept} s is shorter than the {what} of {seconds} s")
-    };
+    let warning = |(pool, (kept, seconds))| short_grace_text(pool, u64::from(kept), what, seconds);
     shortest.into_iter().map(warning).collect()
+}
+
+pub(crate) fn short_grace_text(pool: &Name, kept: u64, what: &str, seconds: u32) -> String {
+    format!("pool {pool}: a grace period of {kept} s is shorter than the {what} of {seconds} s")
 }

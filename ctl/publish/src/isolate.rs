@@ -66,7 +66,7 @@ async fn refusal(
             CandidateFile::write(file.file, &file.text_with_serial(1), file.access_from)?,
         ));
     }
-    match check_files(&candidates, &output.check).await {
+    match check_files(&candidates, &[], &output.check).await {
         Ok(_) => Ok(None),
         Err(error @ HookError::Failed { .. }) => Ok(Some(error)),
         Err(error) => Err(PublishError::Check(error)),

@@ -9,10 +9,13 @@
 //! 6. A client gets what its claim says, or a warning says why not (`pool_options`, `kea`, `dnsmasq`).
 //! 7. Published records take precedence (`served`). An output is up to date only if its server says so (`verify`).
 //! 8. If an edit changes what a static entry does, a warning names the entry until it is corrected or accepted (`drift`).
+//! 9. If a served client loses a record or its address without a release, a warning names it for just as long (`continuity`).
+//! 10. A warning means that something is wrong now. Advice is a note, which is printed once and fails no run (`warning`).
 
 mod candidate;
 mod command;
 mod config;
+mod continuity;
 mod dhcp;
 mod differences;
 mod dns;
@@ -27,6 +30,8 @@ mod inventory;
 mod isolate;
 mod kea;
 mod left_out;
+mod loss;
+mod metrics;
 mod migrate;
 mod mirror;
 mod pool_options;

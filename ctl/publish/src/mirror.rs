@@ -203,6 +203,8 @@ impl InventoryMirror {
         let revision = self.read_revision().await?;
         (self.seen_revision, self.resume_revision, self.watch) = (revision, revision, None);
         self.pools_revision = None;
+        let recovery = self.client.tenant_recovery_show(&self.tenant).await?;
+        self.inventory.cluster_id = recovery.body.cluster_id;
         self.inventory.hosts.clear();
         self.inventory.claimed.clear();
         let mut pager = Pager::new(Filter::new());

@@ -1,6 +1,6 @@
 //! Translates a pool's network settings to DHCP options, and says what DHCP cannot express.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use api::network_config::Route;
 use api::views::ResolvedCidr;
@@ -23,6 +23,8 @@ pub(crate) struct PoolOptions<'a> {
     pub(crate) values: DhcpOptions,
     /// How that falls short of the pool's settings.
     pub(crate) warnings: Vec<String>,
+    /// The settings that only IPv6 clients can use.
+    pub(crate) notes: Vec<String>,
 }
 
 impl<'a> PoolOptions<'a> {
@@ -31,6 +33,7 @@ impl<'a> PoolOptions<'a> {
             pool,
             values: DhcpOptions::new(),
             warnings: Vec::new(),
+            notes: Vec::new(),
         };
         let (dns, gateway) = (&pool.dns, cidr.gateway.and_then(as_ipv4));
         options.add_list(OptionCode::Routers, gateway);
@@ -55,10 +58,13 @@ impl<'a> PoolOptions<'a> {
             .map(|item| item.to_string())
             .partition(|item| !item.contains(',') && code.parse_list(item).is_some());
         for item in invalid {
-            self.warn(&format!(
-                "DHCPv4 cannot express {item:?} in {}",
-                code.name()
-            ));
+            let text = format!("DHCPv4 cannot express {item:?} in {}", code.name());
+            // Both pools of a dual-stack network may have the same name servers.
+            if item.parse::<Ipv6Addr>().is_ok() {
+                self.notes.push(format!("pool {}: {text}", self.pool.name));
+            } else {
+                self.warn(&text);
+            }
         }
         if let Some(value) = code.parse_list(&valid.join(",")) {
             self.add(code, value);

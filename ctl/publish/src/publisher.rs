@@ -5,24 +5,29 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use api::plural::counted;
+use ctl_core::clock;
+use ipam_types::count::len_to_u64;
 use ipam_types::prefix::Address;
 use tokio::time::{Instant, sleep};
 
 use crate::candidate::CandidateFile;
 use crate::command::HookError;
 use crate::config::OutputConfig;
+use crate::continuity::Comparison;
 use crate::draft::{DraftRequest, FileDraft, OutputDraft, generated_record_keys};
-use crate::drift::{Baseline, Effect, review};
+use crate::drift::{Baseline, Effect, Review, review};
 use crate::error::PublishError;
 use crate::hold::Holds;
 use crate::install;
 use crate::inventory::{AddressUse, Inventory};
 use crate::isolate::find_refused_subnets;
+use crate::loss::{LeasedRange, OpenLosses};
+use crate::metrics::OutputStatus;
 use crate::removals::RemovalGuard;
 use crate::render::{changed_subnets, render_output};
-use crate::warning::Warnings;
+use crate::warning::{Warning, Warnings};
 
-/// The most new warnings that are printed at once. Those about static entries do not count.
+/// The most new warnings, or notes, that are printed at once. Those about static entries do not count.
 const WARNINGS_SHOWN_MAX: usize = 50;
 /// How long a server may take to load new files.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -42,7 +47,9 @@ pub struct Policy {
 }
 
 pub(crate) struct Publisher<'a> {
-    output: &'a OutputConfig,
+    pub(crate) output: &'a OutputConfig,
+    /// All outputs of the configuration file.
+    outputs: &'a [OutputConfig],
     config: &'a Path,
     policy: &'a Policy,
     /// Prints a line.
@@ -59,20 +66,32 @@ pub(crate) struct Publisher<'a> {
     pub(crate) accepted: Vec<String>,
     /// Why the last attempt failed.
     error: Option<PublishError>,
+    /// When a warning can end without any edit that this publisher sees, as when the leases of a former range end.
+    review_at_ms: Option<u64>,
+    pub(crate) status: OutputStatus,
 }
 
-/// The indexes of the files that the server must load, and how long that may take.
-type DueFiles = (Vec<usize>, Duration);
+/// The result of replacing the changed files.
+struct Installed {
+    /// The indexes of the files that the server must load.
+    due: Vec<usize>,
+    /// How long the server may take to load them.
+    load_timeout: Duration,
+    /// The warnings of the check; `None` if nothing needed a check.
+    check_warnings: Option<Vec<String>>,
+}
 
 impl<'a> Publisher<'a> {
     pub(crate) fn new(
         output: &'a OutputConfig,
+        outputs: &'a [OutputConfig],
         config: &'a Path,
         policy: &'a Policy,
         note: &'a dyn Fn(&str),
     ) -> Self {
         Self {
             output,
+            outputs,
             config,
             policy,
             note,
@@ -83,6 +102,8 @@ impl<'a> Publisher<'a> {
             warnings: BTreeSet::new(),
             accepted: Vec::new(),
             error: None,
+            review_at_ms: None,
+            status: OutputStatus::default(),
         }
     }
 
@@ -94,6 +115,7 @@ impl<'a> Publisher<'a> {
     pub(crate) fn needs_republish(&self, inventory: &Inventory) -> bool {
         let addresses = self.static_addresses.keys().copied().collect();
         self.has_failed()
+            || self.review_at_ms.is_some_and(|it| it <= clock::now_ms())
             || self.modified_times != self.read_modified_times()
             || self.static_addresses != inventory.address_uses(&self.output.space, &addresses)
     }
@@ -111,7 +133,21 @@ impl<'a> Publisher<'a> {
             [_, None] => (self.note)(&format!("{title} is {} again", self.output.success_word())),
         }
         self.removals.is_failing = !matches!(error, None | Some(PublishError::Held(_)));
+        match &error {
+            None => self.status.held_subnets = 0,
+            Some(PublishError::Held(holds) | PublishError::NothingToHold(holds)) => {
+                self.status.held_subnets = len_to_u64(holds.len());
+            }
+            Some(_) => {}
+        }
         self.error = error;
+    }
+
+    /// Records that the inventory of the last attempt is still the cluster's, so that a successful attempt still holds.
+    pub(crate) fn confirm_success(&mut self) {
+        if !self.removals.is_failing {
+            self.status.last_success_seconds = clock::now_ms() / 1_000;
+        }
     }
 
     async fn try_publish(
@@ -133,42 +169,49 @@ impl<'a> Publisher<'a> {
         let mut found = Warnings::default();
         let mut draft = render_output(output, &request, &mut found)?;
         self.watch_inputs(&draft, inventory);
-        let mut review = review(
-            request.baseline,
-            &draft.effects,
-            found,
-            &self.policy.accept,
-            inventory,
-        );
-        *warnings = review.warnings;
+        let mut review = self.review(&request, &draft, found);
+        *warnings = std::mem::take(&mut review.warnings);
+        self.status.warnings = len_to_u64(warnings.0.len());
+        let leased = review.baseline.losses.leased_ranges.iter();
+        self.review_at_ms = leased.map(LeasedRange::leased_until_ms).min();
         if self.policy.is_strict && !warnings.0.is_empty() {
             return Err(PublishError::Warnings(warnings.0.len()));
         }
 
-        let mut due = self.install(&draft, warnings).await;
-        if let Err(PublishError::Check(HookError::Failed { .. })) = due
+        let checks_all = request
+            .baseline
+            .is_some_and(Baseline::has_open_check_warning);
+        let mut installed = self.install(&draft, checks_all, warnings).await;
+        if let Err(PublishError::Check(HookError::Failed { .. })) = installed
             && let Some(refused) =
                 find_refused_subnets(output, &request, &changed_subnets(output, &draft)).await?
         {
             request.refused = refused;
             draft = render_output(output, &request, &mut Warnings::default())?;
-            due = self.install(&draft, warnings).await;
+            installed = self.install(&draft, checks_all, warnings).await;
         }
-        let (due, timeout) = due?;
+        let installed = installed?;
+        review.report_check(installed.check_warnings);
+        self.status.warnings += len_to_u64(review.warnings.0.len());
+        warnings.0.append(&mut review.warnings.0);
+        if review.baseline.has_open_check_warning() {
+            self.review_at_ms = Some(0);
+        }
         if let Some(earlier) = request.baseline.filter(|_| !draft.holds.is_empty()) {
             review.baseline.keep(earlier);
         }
-        if review.baseline != baseline.unwrap_or_default() {
+        if review.baseline != *request.baseline.unwrap_or(&Baseline::default()) {
             review.baseline.write(&baseline_path, draft.files[0].file)?;
         }
+        self.print_limited("note", review.notes.iter());
         for warning in review.accepted {
             (self.note)(&format!("accepted: {}: {warning}", output.title));
             self.accepted.push(warning.to_string());
         }
 
         install::reload_replaced_files(&draft.files, output).await?;
-        let deadline = Instant::now() + timeout;
-        for index in due {
+        let deadline = Instant::now() + installed.load_timeout;
+        for index in installed.due {
             self.wait_until_served(&draft.files[index], deadline)
                 .await?;
         }
@@ -179,12 +222,39 @@ impl<'a> Publisher<'a> {
         }
     }
 
-    /// Replaces the changed files, if all of them pass the check.
+    /// Compares a draft with the baseline and the served files. `found` has the warnings from drafting it.
+    fn review<'b>(
+        &self,
+        request: &DraftRequest<'b>,
+        draft: &OutputDraft<'_>,
+        found: Warnings,
+    ) -> Review<'b>
+    where
+        'a: 'b,
+    {
+        let (inventory, accept) = (request.selection.inventory, &self.policy.accept);
+        let mut review = review(request.baseline, &draft.effects, found, accept, inventory);
+        let none = OpenLosses::default();
+        let comparison = Comparison {
+            output: self.output,
+            outputs: self.outputs,
+            inventory,
+            draft,
+            earlier: request.baseline.map_or(&none, |it| &it.losses),
+            is_forced: request.is_forced,
+            now_ms: clock::now_ms(),
+        };
+        comparison.review_losses(&mut review);
+        review
+    }
+
+    /// Replaces the changed files, if all of them pass the check. With `checks_all`, the unchanged files are checked too.
     async fn install(
         &mut self,
         draft: &OutputDraft<'_>,
+        checks_all: bool,
         warnings: &mut Warnings,
-    ) -> Result<DueFiles, PublishError> {
+    ) -> Result<Installed, PublishError> {
         let output = self.output;
         let (mut changes, mut due) = (Vec::new(), Vec::new());
         for (index, file) in draft.files.iter().enumerate() {
@@ -209,11 +279,15 @@ impl<'a> Publisher<'a> {
             }
             due.push(index);
         }
-        warnings.extend(
-            install::check_files(&changes, &output.check)
-                .await
-                .map_err(PublishError::Check)?,
-        );
+        let is_changed = |file: &FileDraft<'_>| changes.iter().any(|(it, _)| it.file == file.file);
+        let unchanged: Vec<_> = draft
+            .files
+            .iter()
+            .filter(|it| checks_all && !is_changed(it))
+            .collect();
+        let check_warnings = install::check_files(&changes, &unchanged, &output.check)
+            .await
+            .map_err(PublishError::Check)?;
         install::replace_files(&changes)?;
         for (file, _) in &changes {
             let count = generated_record_keys(file.body()).map_or(0, Iterator::count);
@@ -224,14 +298,15 @@ impl<'a> Publisher<'a> {
             ));
         }
         let is_repeated = changes.is_empty() || self.removals.is_failing;
-        Ok((
+        Ok(Installed {
             due,
-            if is_repeated {
+            load_timeout: if is_repeated {
                 REPEATED_LOAD_TIMEOUT
             } else {
                 LOAD_TIMEOUT
             },
-        ))
+            check_warnings: (checks_all || !changes.is_empty()).then_some(check_warnings),
+        })
     }
 
     async fn wait_until_served(
@@ -264,27 +339,38 @@ impl<'a> Publisher<'a> {
     }
 
     fn print_new_warnings(&mut self, warnings: &Warnings) {
-        let (title, earlier) = (&self.output.title, std::mem::take(&mut self.warnings));
-        let mut count = 0_usize;
-        for warning in &warnings.0 {
-            let line = format!("warning: {title}: {warning}");
-            if self.warnings.insert(line.clone()) && !earlier.contains(&line) {
-                count += usize::from(warning.at.is_none());
-                if warning.at.is_some() || count <= WARNINGS_SHOWN_MAX {
-                    (self.note)(&line);
-                }
+        let (earlier, mut current) = (&self.warnings, BTreeSet::new());
+        let new = warnings.0.iter().filter(|warning| {
+            let line = warning.to_string();
+            let is_new = !earlier.contains(&line);
+            current.insert(line) && is_new
+        });
+        self.print_limited("warning", new);
+        self.warnings = current;
+    }
+
+    /// Prints each finding after `kind`, which is "warning" or "note".
+    fn print_limited<'b>(&self, kind: &str, findings: impl Iterator<Item = &'b Warning>) {
+        let (title, mut count) = (&self.output.title, 0_usize);
+        for finding in findings {
+            count += usize::from(finding.at.is_none());
+            if finding.at.is_some() || count <= WARNINGS_SHOWN_MAX {
+                (self.note)(&format!("{kind}: {title}: {finding}"));
             }
         }
         if let more @ 1.. = count.saturating_sub(WARNINGS_SHOWN_MAX) {
-            (self.note)(&format!("warning: {title}: and {more} more"));
+            (self.note)(&format!("{kind}: {title}: and {more} more"));
         }
     }
 
     fn read_modified_times(&self) -> Vec<Option<SystemTime>> {
         let format = &self.output.format;
-        let paths = format
-            .generated_files()
+        let files = format.generated_files();
+        // Another run changes the baseline when it accepts a warning.
+        let baseline = Baseline::path(&files);
+        let paths = files
             .into_iter()
+            .chain([baseline.as_path()])
             .chain(format.static_files())
             .chain(self.includes.iter().map(PathBuf::as_path));
         paths

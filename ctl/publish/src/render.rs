@@ -1,10 +1,12 @@
 //! Drafts the files of an output, in its server's format.
 
-use ipam_types::prefix::Prefix;
+use std::collections::BTreeMap;
+
+use ipam_types::prefix::{Address, Prefix};
 
 use crate::config::{OutputConfig, ServerFormat};
 use crate::dns::StaticZone;
-use crate::draft::{DraftRequest, OutputDraft};
+use crate::draft::{DraftRequest, OutputDraft, generated_text};
 use crate::error::PublishError;
 use crate::warning::Warnings;
 use crate::{dns, dnsmasq, kea};
@@ -26,7 +28,9 @@ pub(crate) fn render_output<'a>(
                 warnings,
             )?
         }
-        ServerFormat::Kea(config) => kea::render_kea_file(config, request, warnings)?,
+        ServerFormat::Kea(config) => {
+            kea::render_kea_file(config, output.kea_socket(), request, warnings)?
+        }
         ServerFormat::Dnsmasq(config) => dnsmasq::render_dnsmasq_files(config, request, warnings)?,
     };
     // The server may still serve those subnets from a file that was deleted.
@@ -34,6 +38,23 @@ pub(crate) fn render_output<'a>(
         return Err(PublishError::NothingToHold(draft.holds));
     }
     Ok(draft)
+}
+
+/// The host names of the fixed addresses in the files on disk. Empty for a DNS output.
+pub(crate) fn served_host_names<'a>(
+    output: &OutputConfig,
+    draft: &'a OutputDraft<'_>,
+) -> BTreeMap<Address, &'a str> {
+    let texts = draft
+        .files
+        .iter()
+        .filter_map(|it| generated_text(&it.previous));
+    let lines = texts.flat_map(str::lines);
+    match &output.format {
+        ServerFormat::Dns(_) => BTreeMap::new(),
+        ServerFormat::Kea(_) => lines.filter_map(kea::named_host).collect(),
+        ServerFormat::Dnsmasq(_) => lines.filter_map(dnsmasq::named_host).collect(),
+    }
 }
 
 /// The subnets that a draft changes, and that could be held instead.

@@ -9,6 +9,7 @@ use ipam_types::prefix::{Address, Prefix};
 use crate::draft::DraftRequest;
 use crate::hold::{HoldReason, Holds, widest_around};
 use crate::inventory::{InventoryHost, InventorySelection};
+use crate::loss::{HostRecord, RecordKind, Withdrawals};
 
 /// The addresses in the files of a DHCP server.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -98,6 +99,60 @@ impl ServedDhcp {
             .chain(ranges)
             .chain(hosts.map(|it| (it.block, format!("claim {}", it.claim))))
             .collect()
+    }
+
+    /// The fixed addresses and dynamic ranges that `next` lacks outside the `holds`. `lease_seconds` gives the longest lease
+    /// time of a served subnet.
+    pub(crate) fn withdrawals(
+        &self,
+        next: &Self,
+        holds: &Holds,
+        lease_seconds: impl Fn(Prefix) -> u32,
+    ) -> Withdrawals {
+        // Both maps are in the order of addresses, so one pass over them is enough.
+        let mut kept = next.hosts.iter().peekable();
+        let removed = self.hosts.iter().filter(|(address, mac)| {
+            while kept.next_if(|(it, _)| it < address).is_some() {}
+            kept.peek() != Some(&(*address, *mac)) && !holds.overlaps(Prefix::single(**address))
+        });
+        let records = removed.map(|(address, mac)| HostRecord {
+            address: *address,
+            label: mac.clone(),
+            kind: RecordKind::FixedAddress,
+        });
+        let changed = self
+            .ranges
+            .iter()
+            .filter(|it| next.ranges.binary_search(it).is_err());
+        let left = changed.flat_map(|it| it.without(next.ranges.iter().copied()));
+        let ranges = left.flat_map(|range| {
+            let subnets = self.subnets.iter().filter(|it| !holds.overlaps(**it));
+            subnets.filter_map(move |it| Some((range.intersection((*it).into())?, *it)))
+        });
+        Withdrawals {
+            records: records.collect(),
+            ranges: ranges
+                .map(|(range, subnet)| (range, lease_seconds(subnet)))
+                .collect(),
+            remaining_subnets: next.subnets.clone(),
+            changes_subnet_id: false,
+        }
+    }
+
+    /// The withdrawn fixed addresses that go to another MAC address here. The server keeps each for its former client until that
+    /// client's lease ends.
+    pub(crate) fn reassigned<'a>(
+        &'a self,
+        withdrawals: &'a Withdrawals,
+    ) -> impl Iterator<Item = (&'a HostRecord, String)> {
+        withdrawals.records.iter().filter_map(|record| {
+            let (address, mac) = (record.address, self.hosts.get(&record.address)?);
+            let text = format!(
+                "{mac} does not get {address} while {former} has a lease of it; if {former} is no longer in use, delete that lease",
+                former = record.label
+            );
+            Some((record, text))
+        })
     }
 
     pub(crate) fn leases_from(&self, range: Range) -> bool {

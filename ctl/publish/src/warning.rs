@@ -1,4 +1,4 @@
-//! Warnings, with the line of the static file that each is about.
+//! Warnings and notes, with the line of the static file that each is about.
 
 use std::fmt::{self, Display};
 
@@ -12,8 +12,20 @@ pub(crate) struct Warnings(pub(crate) Vec<Warning>);
 #[derive(Debug)]
 pub(crate) struct Warning {
     pub(crate) at: Option<Location>,
-    /// Has no line number, so that it stays the same while other lines come and go.
+    /// Has no line number, so that it stays the same while other lines come and go. The baseline stores the texts of accepted
+    /// warnings, so a new wording would bring them back.
     pub(crate) text: String,
+    pub(crate) severity: Severity,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Severity {
+    /// Something is wrong. It fails `--strict`, and is repeated until it is corrected or accepted.
+    Warning,
+    /// Advice after a correct edit. It is printed once.
+    Note,
+    /// A warning of 0.6.0 about something that is correct. It is never printed, but a script may still pass it to `--accept`.
+    Retired,
 }
 
 impl Warnings {
@@ -22,8 +34,21 @@ impl Warnings {
     }
 
     pub(crate) fn push_at<'a>(&mut self, at: impl Into<Option<&'a Location>>, text: String) {
+        self.push_as(Severity::Warning, at, text);
+    }
+
+    pub(crate) fn push_note(&mut self, text: String) {
+        self.push_as(Severity::Note, None, text);
+    }
+
+    pub(crate) fn push_as<'a>(
+        &mut self,
+        severity: Severity,
+        at: impl Into<Option<&'a Location>>,
+        text: String,
+    ) {
         let at = at.into().cloned();
-        self.0.push(Warning { at, text });
+        self.0.push(Warning { at, text, severity });
     }
 
     pub(crate) fn extend(&mut self, texts: impl IntoIterator<Item = String>) {

@@ -1,6 +1,7 @@
 """A cluster of ipamd, and a tenant with its configuration file."""
 
 import os
+import shutil
 import subprocess
 import time
 from collections.abc import Callable
@@ -50,6 +51,13 @@ class Cluster:
     def kill(self, *nodes: int) -> None:
         for node in nodes or list(self.nodes):
             self.nodes.pop(node).kill()
+
+    def restore(self, backup: Path) -> None:
+        """Replaces the data of a cluster of one node. Its pools are closed afterwards."""
+        self.kill()
+        shutil.rmtree(self.home / "node-1")
+        run("ipamd", "restore", "--from", backup, "--data-dir", self.home / "node-1")
+        self.start()
 
     def leader(self) -> int:
         return int(self.get("cluster")["leader"])

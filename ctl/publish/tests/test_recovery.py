@@ -1,12 +1,11 @@
 """Published files as the evidence of a recovery."""
 
 import json
-import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
-from harness import EXAMPLES, Cluster, Tenant, run
+from harness import EXAMPLES, Cluster, Tenant
 
 CONFIGURATION = f"""
 [[dns]]
@@ -44,10 +43,7 @@ def test_a_recovery_from_the_published_files_publishes_the_same_files(tmp_path: 
         tenant.claim("no-name", "10.20.0.110", mac="02:00:00:00:00:12", inDhcpRange=True)
         tenant.claim("neither", "10.20.0.199", inDhcpRange=True)
         tenant.publish()
-        cluster.kill()
-        shutil.rmtree(tmp_path / "node-1")
-        run("ipamd", "restore", "--from", tmp_path / "backup", "--data-dir", tmp_path / "node-1")
-        cluster.start()
+        cluster.restore(tmp_path / "backup")
         (tmp_path / "hosts.csv").write_text("name,cidr,dns name\ndb,10.20.0.12,db.example.org\n")
         recover = [*tenant.command, "cluster", "recover", *server.split(), "zone", "hosts.csv"]
         stopped = subprocess.run(recover, cwd=tmp_path, capture_output=True, text=True)

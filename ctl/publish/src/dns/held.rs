@@ -9,6 +9,7 @@ use ipam_types::prefix::{Address, Family, Prefix};
 use crate::draft::{DraftRequest, FileDraft, generated_text};
 use crate::hold::{HoldReason, Holds};
 use crate::inventory::InventorySelection;
+use crate::loss::{HostRecord, RecordKind};
 
 /// The addresses that each name has in each family.
 pub(super) type ServedNames<'a> = HashMap<(&'a str, Family), Vec<Address>>;
@@ -59,6 +60,43 @@ pub(crate) fn changed_addresses(files: &[FileDraft<'_>]) -> BTreeSet<Prefix> {
         .collect()
 }
 
+/// The records on disk that the drafts lack.
+pub(super) fn withdrawn_records(files: &[FileDraft<'_>]) -> Vec<HostRecord> {
+    let (mut before, mut after) = (BTreeSet::new(), BTreeSet::new());
+    for file in files {
+        let [old, new] = [file.previous.as_str(), file.body()].map(generated_lines);
+        // An edit changes few lines, so the equal ones at both ends are not parsed.
+        let start = old
+            .iter()
+            .zip(&new)
+            .take_while(|(old, new)| old == new)
+            .count();
+        let (old, new) = (&old[start..], &new[start..]);
+        let ends = old.iter().rev().zip(new.iter().rev());
+        let end = ends.take_while(|(old, new)| old == new).count();
+        before.extend(
+            old[..old.len() - end]
+                .iter()
+                .filter_map(|it| parse_record(it)),
+        );
+        after.extend(
+            new[..new.len() - end]
+                .iter()
+                .filter_map(|it| parse_record(it)),
+        );
+    }
+    let record = |&(address, name, kind): &(_, &str, _)| HostRecord {
+        address,
+        label: name.to_owned(),
+        kind,
+    };
+    before.difference(&after).map(record).collect()
+}
+
+fn generated_lines(text: &str) -> Vec<&str> {
+    generated_text(text).unwrap_or_default().lines().collect()
+}
+
 /// The served hosts outside the open pools. A restore may have lost them, and even their pools.
 fn unrecovered_hosts<'a>(
     files: &'a [FileDraft<'_>],
@@ -104,14 +142,18 @@ pub(super) fn served_hosts<'a>(
     files.iter().flat_map(|it| hosts_in(&it.previous))
 }
 
-/// Reads the lines that `ZoneRecords::add` wrote.
 fn hosts_in(text: &str) -> impl Iterator<Item = (Address, &str)> {
     let lines = generated_text(text).unwrap_or_default().lines();
-    lines.filter_map(|line| {
-        let (owner, data) = (line.split_once(".\t")?.0, line.rsplit_once('\t')?.1);
-        Some(match data.strip_suffix('.') {
-            Some(name) => (address_of_reverse_name(owner)?, name),
-            None => (data.parse().ok()?, owner),
-        })
+    lines
+        .filter_map(parse_record)
+        .map(|(address, name, _)| (address, name))
+}
+
+/// Reads a line that `ZoneRecords::add` wrote.
+fn parse_record(line: &str) -> Option<(Address, &str, RecordKind)> {
+    let (owner, data) = (line.split_once(".\t")?.0, line.rsplit_once('\t')?.1);
+    Some(match data.strip_suffix('.') {
+        Some(name) => (address_of_reverse_name(owner)?, name, RecordKind::Reverse),
+        None => (data.parse().ok()?, owner, RecordKind::Forward),
     })
 }

@@ -20,6 +20,7 @@ use crate::drift::{ServedHosts, resolve_references};
 use crate::error::FileError;
 use crate::inventory::{Holder, HostWithPool, InventoryHost, short_grace_warnings};
 use crate::left_out::LeftOut;
+use crate::loss::Withdrawals;
 use crate::served::rightful_holder;
 use crate::warning::Warnings;
 
@@ -53,7 +54,7 @@ pub(crate) fn render_zone_files<'a>(
     }
     warnings.extend(short_grace_warnings(published.into_iter(), "TTL"));
     if holds.is_empty() {
-        zones.warn_of_unused_omissions(warnings);
+        zones.warn_of_unused_omissions(hosts.iter().map(|it| (it.0, it.1)), warnings);
     }
 
     let all = held::served_hosts(&files).take_while(|_| request.baseline.is_none());
@@ -88,6 +89,10 @@ pub(crate) fn render_zone_files<'a>(
         .flat_map(|it| it.file.includes.clone())
         .collect();
     Ok(OutputDraft {
+        withdrawals: Withdrawals {
+            records: held::withdrawn_records(&files),
+            ..Withdrawals::default()
+        },
         files,
         holds,
         effects,

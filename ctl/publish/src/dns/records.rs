@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, HashSet};
 
 use ctl_servers::names::{
-    classless_zone_range, is_reverse_dns_name, name_and_parent_domains, reverse_name,
+    address_of_reverse_name, classless_zone_range, is_reverse_dns_name, name_and_parent_domains,
+    reverse_name,
 };
 use ipam_types::command::Range;
 use ipam_types::prefix::Address;
@@ -11,7 +12,7 @@ use ipam_types::prefix::Address;
 use super::static_zone::StaticZone;
 use crate::config::ZoneConfig;
 use crate::left_out::LeftOut;
-use crate::warning::Warnings;
+use crate::warning::{Severity, Warnings};
 
 /// The zones of an output. The lists have the same order.
 pub(super) struct ZoneRecords<'a> {
@@ -93,10 +94,25 @@ impl<'a> ZoneRecords<'a> {
         ttl.ok_or(LeftOut::NoZone(name, address))
     }
 
-    pub(super) fn warn_of_unused_omissions(&self, warnings: &mut Warnings) {
+    /// `hosts` has the address and name of each published host.
+    pub(super) fn warn_of_unused_omissions<'b>(
+        &self,
+        hosts: impl Iterator<Item = (Address, &'b str)> + Clone,
+        warnings: &mut Warnings,
+    ) {
         let all = self.statics.iter().flat_map(|it| &it.omitted);
         for (owner, (name, at)) in all.filter(|(owner, _)| !self.omitted.contains(*owner)) {
-            warnings.push_at(at, format!(
+            let address = address_of_reverse_name(owner);
+            // If the host was released, the line is only left over.
+            let has_host = hosts
+                .clone()
+                .any(|it| Some(it.0) == address || it.1 == name);
+            let severity = if has_host {
+                Severity::Warning
+            } else {
+                Severity::Note
+            };
+            warnings.push_as(severity, at, format!(
                 "ipamd-omit {owner} PTR {name}: no host has this record, and a renamed or moved host gets its PTR record; correct or remove this line"
             ));
         }

@@ -96,12 +96,15 @@ fn describe(record: &ZoneRecord) -> String {
 }
 
 fn address(record: &ZoneRecord, ranges: &[Range]) -> Option<Subject> {
+    // `$GENERATE` usually names the clients of a dynamic range.
+    let must_not_be_leased = !record.is_generated;
     if record.kind == "PTR" {
         let address = address_of_reverse_name(&record.owner)?;
         return Some(Subject::Address {
             address,
             name: Some(record.data.clone()),
             needs_claim: false,
+            must_not_be_leased,
         });
     }
     let address = record.address?;
@@ -112,6 +115,7 @@ fn address(record: &ZoneRecord, ranges: &[Range]) -> Option<Subject> {
         address,
         name: Some(record.owner.clone()),
         needs_claim,
+        must_not_be_leased,
     })
 }
 

@@ -7,10 +7,11 @@ mod held;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::host_labels::parse_dns_name;
 use ctl_servers::dhcp_option::{DhcpOptions, OptionCode};
 use ctl_servers::dnsmasq::{FORMER_RANGE_PREFIX, parse_needed_range};
 use ipam_types::command::Range;
-use ipam_types::prefix::Prefix;
+use ipam_types::prefix::{Address, Prefix};
 
 pub(crate) use self::held::changed_subnets;
 use crate::config::DnsmasqConfig;
@@ -54,10 +55,18 @@ pub(crate) fn render_dnsmasq_files<'a>(
             && served.subnets.iter().any(|it| it.overlaps(prefix));
         for addresses in needed_ranges(prefix, subnet, &mut hosts, warnings) {
             let line = format!("dhcp-range=set:{tag},{addresses},{mask}");
-            let is_first_static =
-                addresses.ends_with("static") && !options.previous.contains(&format!("set:{tag},"));
-            if is_replacement || !(is_first_static || options.previous.contains(&line)) {
-                warnings.push(format!(
+            let is_static = addresses.ends_with("static");
+            let is_first_static = is_static && !options.previous.contains(&format!("set:{tag},"));
+            // A fixed host has its lease time in the hosts file. 0.6.0 advised no range with a lease time.
+            let is_known = options.previous.contains(&format!("{line}\n"));
+            let line = if is_static {
+                line
+            } else {
+                format!("{line},{}", config.lease_seconds)
+            };
+            let is_known = is_known || options.previous.contains(&format!("{line}\n"));
+            if is_replacement || !(is_first_static || is_known) {
+                warnings.push_note(format!(
                     "subnet {prefix}: dnsmasq reads ranges only when it starts, and needs {line}"
                 ));
             }
@@ -86,11 +95,13 @@ pub(crate) fn render_dnsmasq_files<'a>(
         }
         warnings.extend(subnet.short_grace_warnings(config.lease_seconds));
     }
-    let holds = served.holds(
-        &read_served(hosts.body(), options.body()),
-        Holds::default(),
-        request,
-    );
+    let next = read_served(hosts.body(), options.body());
+    let holds = served.holds(&next, Holds::default(), request);
+    let withdrawals = served.withdrawals(&next, &holds, |_| config.lease_seconds);
+    for (lease, text) in next.reassigned(&withdrawals) {
+        let (address, mac) = (lease.address, &lease.label);
+        warnings.push_note(format!("{text}: dhcp_release INTERFACE {address} {mac}"));
+    }
     let mut files = vec![options, hosts];
     for file in files.iter_mut().filter(|_| !holds.is_empty()) {
         held::restore_held(file, &holds);
@@ -99,6 +110,7 @@ pub(crate) fn render_dnsmasq_files<'a>(
         files,
         holds,
         effects: pool_servers(request.selection),
+        withdrawals,
         includes: Vec::new(),
     })
 }
@@ -254,6 +266,8 @@ fn read_served(hosts: &str, options: &str) -> ServedDhcp {
     let hosts = generated_text(hosts)
         .unwrap_or_default()
         .lines()
+        // A placeholder only blocks an address.
+        .filter(|line| !line.starts_with("id:"))
         .filter_map(|line| {
             let (mac, rest) = line.split_once(',')?;
             Some((rest.split(',').next()?.parse().ok()?, mac.to_owned()))
@@ -269,6 +283,13 @@ fn read_served(hosts: &str, options: &str) -> ServedDhcp {
         ),
         hosts: hosts.collect(),
     }
+}
+
+/// The address and host name in a line of the hosts file.
+pub(crate) fn named_host(line: &str) -> Option<(Address, &str)> {
+    let mut fields = line.split(',').skip(1);
+    let address = fields.next()?.parse().ok()?;
+    Some((address, fields.find(|it| parse_dns_name(it).is_ok())?))
 }
 
 fn subnets_with_option(text: &str, name: &str) -> BTreeSet<Prefix> {

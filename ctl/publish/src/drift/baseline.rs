@@ -1,4 +1,5 @@
-//! The file `.NAME.baseline`: what the static entries of an output did when nothing was wrong with them.
+//! The file `.NAME.baseline`: what the static entries of an output did when nothing was wrong with them, and what its clients
+//! have lost.
 //!
 //! The published files cannot tell that. They name no claims, and after one run they have the faulty state.
 
@@ -13,13 +14,19 @@ use serde::{Deserialize, Serialize};
 use super::effect::Effect;
 use crate::candidate::{CandidateFile, companion_path};
 use crate::error::FileError;
+use crate::loss::OpenLosses;
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Baseline {
     /// By `StaticEffect::key`.
     pub(crate) effects: BTreeMap<String, Effect>,
-    /// The texts of accepted warnings whose causes still exist.
+    /// The texts of accepted warnings and printed notes whose causes still exist.
     pub(super) accepted: BTreeSet<String>,
+    #[serde(default)]
+    pub(crate) losses: OpenLosses,
+    /// What the `check` printed as warnings when it last ran.
+    #[serde(default)]
+    pub(crate) check_warnings: Vec<String>,
 }
 
 impl Baseline {
@@ -48,6 +55,14 @@ impl Baseline {
     pub(crate) fn write(&self, path: &Path, published: &Path) -> Result<(), FileError> {
         let bytes = serde_json::to_vec(self).expect("all keys are strings");
         CandidateFile::write(path, &from_bytes(&bytes), Some(published))?.replace_file()
+    }
+
+    /// Whether a warning of the `check` is not accepted. Its cause is in the server's configuration, so only a new check shows
+    /// that it was corrected.
+    pub(crate) fn has_open_check_warning(&self) -> bool {
+        self.check_warnings
+            .iter()
+            .any(|it| !self.accepted.contains(it))
     }
 
     /// Adds what only an earlier baseline has. The entries of a held subnet may be missing from a run, but are not gone.

@@ -8,7 +8,7 @@ use ipam_types::prefix::{Address, Family, Prefix};
 use serde::{Deserialize, Serialize};
 
 use crate::inventory::{AddressUse, Holder, Inventory};
-use crate::warning::listed;
+use crate::warning::{Severity, listed};
 
 #[derive(Debug)]
 pub(crate) struct StaticEffect {
@@ -21,6 +21,8 @@ pub(crate) struct StaticEffect {
     pub(crate) effect: Effect,
     /// The effect as far as the published files show it, for a run without a baseline.
     pub(crate) served: Option<Effect>,
+    /// The severity of an objection to a change of the effect.
+    pub(crate) severity: Severity,
 }
 
 /// The baseline stores these, so later versions must read each variant.
@@ -32,6 +34,10 @@ pub(crate) enum Effect {
         address: Address,
         name: Option<String>,
         usage: AddressUse,
+        /// Whether a DHCP server may lease the address to any client. `None` if that does the entry no harm, and in a baseline
+        /// of 0.6.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        is_leasable: Option<bool>,
     },
     /// It has a name, to which claims give addresses of these families.
     Name {
@@ -54,6 +60,11 @@ pub(crate) enum Effect {
         value: Option<String>,
         overrides: BTreeMap<String, String>,
         is_used: bool,
+    },
+    /// An option of a client class, the subnets in which it applies, and those in which a pool's setting overrides it.
+    ClassOption {
+        reached: Vec<Prefix>,
+        overridden: Vec<Prefix>,
     },
     /// The static subnet `source` gives its settings to one of ipamd's subnets.
     Subnet {
@@ -87,6 +98,7 @@ impl StaticEffect {
             at: Some(at.clone()),
             effect,
             served: None,
+            severity: Severity::Warning,
         }
     }
 }
@@ -95,9 +107,13 @@ impl Effect {
     /// What is wrong with the change from an earlier effect, and the remedy.
     pub(super) fn objection(&self, before: &Self, inventory: &Inventory) -> Option<String> {
         match (before, self) {
-            (Self::Address { usage: old, .. }, Self::Address { address, name, usage }) => {
-                let problem = changed_holder(*address, name.as_ref(), [old.holder(), usage.holder()], inventory)?;
-                Some(format!("{problem}; correct or remove this entry"))
+            (Self::Address { usage: old, is_leasable: was_leasable, .. }, Self::Address { address, name, usage, is_leasable }) => {
+                // 0.6.0 called the address of a record free only outside the DHCP ranges.
+                let was_safe = was_leasable.map_or(*old == AddressUse::Free, |it| !it);
+                match changed_holder(*address, name.as_ref(), [old.holder(), usage.holder()], inventory) {
+                    Some(problem) => Some(format!("{problem}; correct or remove this entry")),
+                    None => (was_safe && *is_leasable == Some(true)).then(|| leasable_text(*address)),
+                }
             }
             (Self::Name { families: old, .. }, Self::Name { name, role, families }) => {
                 let lost = old.difference(families).next()?;
@@ -120,6 +136,7 @@ impl Effect {
                 let meant: BTreeSet<&String> = earlier.values().filter(|_| old.is_some()).collect();
                 overriding_pools("its change does not reach", overrides.iter().filter(|(_, it)| !meant.contains(it)))
             }
+            (Self::ClassOption { reached, .. }, Self::ClassOption { overridden, .. }) => overridden_class(reached, overridden),
             (Self::Subnet { source, settings, .. }, Self::SubnetLeftBehind { parts }) => Some(format!(
                 "{} had {} from {source}, and now has no entry; add one",
                 listed(parts), listed(settings)
@@ -129,11 +146,18 @@ impl Effect {
     }
 
     /// What is wrong with it whatever came before, and the remedy.
-    pub(super) fn defect(&self) -> Option<String> {
-        match self {
+    pub(super) fn defect(&self) -> Option<(Severity, String)> {
+        let severity = match self {
+            // An unused default harms no client, and a new pool may need it.
+            Self::Inherited { .. } => Severity::Note,
+            _ => Severity::Warning,
+        };
+        let text = match self {
             Self::Address { address, usage: AddressUse::Free, .. } => Some(format!(
                 "no claim has {address}, so another host can get it; claim it, or correct this entry"
             )),
+            // A record in a range may name whichever client has the address, but a server's address must stay the server's.
+            Self::Address { address, name: None, is_leasable: Some(true), .. } => Some(leasable_text(*address)),
             Self::Name { name, role: NameRole::RequiredTarget, families } if families.is_empty() => Some(format!(
                 "no host or record has an address for {name}; correct or remove this entry"
             )),
@@ -142,8 +166,27 @@ impl Effect {
             }
             Self::SubnetAlone => Some("it gets nothing from ipamd, and is published as it is; create or select its pool, or remove it".to_owned()),
             _ => None,
-        }
+        };
+        Some((severity, text?))
     }
+}
+
+fn leasable_text(address: Address) -> String {
+    format!(
+        "{address} is in a DHCP range, so any client can lease it; claim it with --in-dhcp-range, or correct this entry"
+    )
+}
+
+/// The subnets in which a pool has begun to override a class's option. A new subnet had no clients of the class.
+fn overridden_class(was_reached: &[Prefix], overridden: &[Prefix]) -> Option<String> {
+    let lost = overridden
+        .iter()
+        .filter(|subnet| was_reached.iter().any(|it| it.overlaps(**subnet)));
+    let lost: Vec<&Prefix> = lost.collect();
+    (!lost.is_empty()).then(|| format!(
+        "it no longer applies in {}, because a pool's own setting overrides it; if the class has clients there, give that pool the global value, or else use --accept",
+        listed(lost)
+    ))
 }
 
 fn changed_holder(

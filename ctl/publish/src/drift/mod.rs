@@ -7,6 +7,7 @@
 mod baseline;
 mod effect;
 mod reference;
+mod review;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,28 +16,19 @@ pub(crate) use self::effect::{Effect, NameRole, StaticEffect};
 pub(crate) use self::reference::{
     Reference, ServedHosts, Subject, pool_servers, resolve_references,
 };
+pub(crate) use self::review::Review;
 use crate::differences::changes;
 use crate::inventory::Inventory;
-use crate::warning::{Warning, Warnings};
-
-/// The result of a comparison.
-#[derive(Debug, Default)]
-pub(crate) struct Review {
-    pub(crate) warnings: Warnings,
-    /// The warnings that `--accept` matches.
-    pub(crate) accepted: Vec<Warning>,
-    /// For the next run.
-    pub(crate) baseline: Baseline,
-}
+use crate::warning::{Severity, Warning, Warnings};
 
 /// `others` has the warnings that need no comparison. A warning is accepted if it contains one of the texts in `accept`.
-pub(crate) fn review(
-    baseline: Option<&Baseline>,
+pub(crate) fn review<'a>(
+    baseline: Option<&'a Baseline>,
     effects: &[StaticEffect],
     others: Warnings,
-    accept: &[String],
+    accept: &'a [String],
     inventory: &Inventory,
-) -> Review {
+) -> Review<'a> {
     let before: BTreeMap<&String, &Effect> = match baseline {
         Some(baseline) => baseline.effects.iter().collect(),
         None => effects
@@ -49,28 +41,29 @@ pub(crate) fn review(
         .filter_map(|(key, old, new)| Some((*key, new?.objection(old?, inventory)?)))
         .collect();
 
-    let is_chosen = |warning: &Warning| accept.iter().any(|it| warning.to_string().contains(it));
-    let (mut review, mut defects, mut lasting) = (Review::default(), Vec::new(), BTreeSet::new());
+    let mut review = Review::new(baseline, accept);
+    let (mut defects, mut lasting) = (Vec::new(), BTreeSet::new());
     // One warning for each entry is enough, since the remedy is the same.
     for group in effects.chunk_by(|one, next| (&one.at, &one.entry) == (&next.at, &next.entry)) {
-        let warning = |text: &String| Warning {
+        let warning = |severity, text: &str| Warning {
+            severity,
             at: group[0].at.clone(),
             text: format!("{}: {text}", group[0].entry),
         };
         let defect = group
             .iter()
             .find_map(|it| it.effect.defect())
-            .as_ref()
-            .map(warning);
+            .map(|(severity, text)| warning(severity, &text));
         match group
             .iter()
             .find_map(|it| objections.get(&it.key))
-            .map(warning)
+            .map(|text| warning(group[0].severity, text))
         {
-            Some(objection) if is_chosen(&objection) => {
+            Some(objection) if review.is_chosen(&objection) => {
                 review.baseline.accepted.extend(defect.map(|it| it.text));
                 review.accepted.push(objection);
             }
+            Some(objection) if objection.severity == Severity::Note => review.notes.push(objection),
             Some(objection) => {
                 lasting.extend(
                     group
@@ -92,19 +85,9 @@ pub(crate) fn review(
         review.baseline.effects.insert(key.clone(), effect.clone());
     }
     let mut seen = BTreeSet::new();
-    for warning in defects
-        .into_iter()
-        .chain(others.0)
-        .filter(|it| seen.insert(it.to_string()))
-    {
-        if is_chosen(&warning) {
-            review.baseline.accepted.insert(warning.text.clone());
-            review.accepted.push(warning);
-        } else if baseline.is_some_and(|it| it.accepted.contains(&warning.text)) {
-            review.baseline.accepted.insert(warning.text);
-        } else {
-            review.warnings.0.push(warning);
-        }
+    let stateless = defects.into_iter().chain(others.0);
+    for warning in stateless.filter(|it| seen.insert(it.to_string())) {
+        review.report(warning);
     }
     review
 }

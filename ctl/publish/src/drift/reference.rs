@@ -7,7 +7,7 @@ use ipam_types::prefix::{Address, Family};
 
 use super::effect::{Effect, NameRole, StaticEffect};
 use crate::inventory::{AddressUse, Holder, InventorySelection};
-use crate::warning::listed;
+use crate::warning::{Severity, listed};
 
 /// An address or a name in a static entry.
 #[derive(Debug)]
@@ -25,6 +25,8 @@ pub(crate) enum Subject {
         name: Option<String>,
         /// Whether harm is done if a new claim gets it.
         needs_claim: bool,
+        /// Whether harm is done if a DHCP client leases it.
+        must_not_be_leased: bool,
     },
     Name(String, NameRole),
 }
@@ -46,6 +48,7 @@ impl Subject {
                 address,
                 name: None,
                 needs_claim: false,
+                must_not_be_leased: true,
             });
         }
         let name = word.trim_end_matches('.');
@@ -70,6 +73,7 @@ pub(crate) fn resolve_references(
     let uses = selection
         .inventory
         .address_uses(selection.space, &addresses);
+    let leasable = selection.leasable_addresses(&addresses);
     let [selected, unselected] = [&selection.hosts, &selection.unselected_hosts].map(|hosts| {
         let single = hosts.iter().filter(|(host, _)| host.block.is_single());
         single.filter_map(|(host, _)| {
@@ -91,11 +95,13 @@ pub(crate) fn resolve_references(
                 address,
                 name,
                 needs_claim,
+                must_not_be_leased,
             } => {
                 let effect = |usage| Effect::Address {
                     address: *address,
                     name: name.clone(),
                     usage,
+                    is_leasable: must_not_be_leased.then(|| leasable.contains(address)),
                 };
                 let usage = match &uses[address] {
                     AddressUse::Free if !needs_claim => AddressUse::Unavailable,
@@ -132,6 +138,7 @@ pub(crate) fn resolve_references(
             at: Some((*at).clone()),
             effect,
             served,
+            severity: Severity::Warning,
         }
     };
     references.iter().map(resolve).collect()
@@ -175,6 +182,7 @@ pub(crate) fn pool_servers(selection: &InventorySelection<'_>) -> Vec<StaticEffe
     let uses = selection
         .inventory
         .address_uses(selection.space, &addresses);
+    let leasable = selection.leasable_addresses(&addresses);
     let effect = |((address, role), pools)| StaticEffect {
         key: format!("{role} {address}"),
         entry: format!("{role} {address} of {}", listed(pools)),
@@ -186,8 +194,10 @@ pub(crate) fn pool_servers(selection: &InventorySelection<'_>) -> Vec<StaticEffe
                 .holder()
                 .cloned()
                 .map_or(AddressUse::Unavailable, AddressUse::Claimed),
+            is_leasable: Some(leasable.contains(&address)),
         },
         served: None,
+        severity: Severity::Warning,
     };
     pools_by_server.into_iter().map(effect).collect()
 }

@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::matching::{Matching, alone_key};
 use super::options::agrees;
 use super::records::describe;
-use super::reservations::{AppliedReservations, is_void};
+use super::reservations::{AppliedReservations, has_only_host_name, is_void};
 use super::static_subnet::{option_name, settings_of, static_entries, static_option};
 use crate::dhcp::DhcpSubnets;
 use crate::draft::DraftRequest;
@@ -24,6 +24,7 @@ use crate::drift::{
 use crate::hold::Holds;
 use crate::inventory::Holder;
 use crate::served::ServedDhcp;
+use crate::warning::Severity;
 
 /// The values that can send a client to a host.
 const SERVER_KEYS: [&str; 4] = ["next-server", "server-hostname", "boot-file-name", "data"];
@@ -36,6 +37,7 @@ pub(super) struct Merged<'a> {
     pub(super) subnets: &'a DhcpSubnets<'a>,
     pub(super) applied: &'a AppliedReservations,
     pub(super) served: &'a ServedDhcp,
+    pub(super) keeps_bare_reservations: bool,
     /// The entries of these subnets are not in force, so they have no effect to compare.
     pub(super) holds: &'a Holds,
 }
@@ -73,6 +75,7 @@ impl Merged<'_> {
                 .flat_map(|it| self.subnets_left_behind(it)),
         );
         for code in OptionCode::ALL {
+            effects.extend(self.class_options(code));
             effects.push(self.inherited("/Dhcp4", None, code));
             for shared in static_entries(self.file, "/Dhcp4", "shared-networks") {
                 effects.push(self.inherited(&shared.pointer, Some(shared.value), code));
@@ -92,7 +95,7 @@ impl Merged<'_> {
                 if let (Some(mac), None, false) = (
                     reserved_mac(entry.value),
                     reserved_address(entry.value),
-                    is_void(entry.value),
+                    is_void(entry.value, self.keeps_bare_reservations),
                 ) {
                     by_mac.entry(mac).or_default().push((entry, prefix));
                 }
@@ -129,6 +132,9 @@ impl Merged<'_> {
                 let address =
                     address.filter(|it| prefix.is_some_and(|prefix| prefix.contains_address(*it)));
                 effect.served = Some(Effect::Reservation { address });
+                if has_only_host_name(entry.value) {
+                    effect.severity = Severity::Note;
+                }
                 effects.push(effect);
             }
         }
@@ -164,6 +170,7 @@ impl Merged<'_> {
                             key: format!("pool {end} {address}"),
                             entry: describe(pool.value),
                             at: Some(pool.at.clone()),
+                            severity: Severity::Warning,
                             effect: effect(&self.subnets[&subnet.prefix].dynamic_addresses()),
                             served: self
                                 .served
@@ -242,6 +249,36 @@ impl Merged<'_> {
         effects
     }
 
+    /// The effect of one option in each client class that has it.
+    fn class_options(&self, code: OptionCode) -> impl Iterator<Item = StaticEffect> {
+        let classes = static_entries(self.file, "/Dhcp4", "client-classes");
+        classes.into_iter().filter_map(move |class| {
+            let option = static_option(self.file, &class.pointer, code)?;
+            let (mut reached, mut overridden) = (Vec::new(), Vec::new());
+            for subnet in &self.matching.subnets {
+                let scope = subnet.scope();
+                let own = self.subnets[&subnet.prefix].options.values.get(&code);
+                // A pool's value that the subnet inherits anyway is not written into the subnet.
+                if own.is_none_or(|value| {
+                    scope.option(code).is_some_and(|it| agrees(it, code, value))
+                }) {
+                    reached.push(subnet.prefix);
+                } else {
+                    overridden.push(subnet.prefix);
+                }
+            }
+            let entry = format!("{} of the class {}", code.name(), class.value["name"]);
+            Some(StaticEffect::new(
+                entry,
+                option.at,
+                Effect::ClassOption {
+                    reached,
+                    overridden,
+                },
+            ))
+        })
+    }
+
     /// A global option, or one of a shared network. It is listed even if it is not set, so that setting it is a change.
     fn inherited(&self, pointer: &str, shared: Option<&Value>, code: OptionCode) -> StaticEffect {
         let stated = static_option(self.file, pointer, code);
@@ -311,6 +348,8 @@ fn add_references<'a>(
                 address,
                 name: None,
                 needs_claim: true,
+                // Kea leases a reserved address to no other client.
+                must_not_be_leased: false,
             };
             references.push(Reference {
                 entry: describe(item),

@@ -5,6 +5,7 @@
 
 mod effects;
 mod held;
+mod leases;
 mod matching;
 mod options;
 pub(crate) mod records;
@@ -13,22 +14,25 @@ mod static_subnet;
 mod subnet;
 mod text;
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use ctl_servers::kea::{self, KeaFile, KeaSubnet, pool_range};
 use ctl_servers::source::WHOLE_RANGES_PREFIX;
 use ipam_types::command::Range;
 use ipam_types::prefix::Prefix;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use self::effects::Merged;
 pub(crate) use self::held::changed_subnets;
 use self::matching::{Matching, match_subnets};
 pub(crate) use self::options::{agrees, option_entry};
 pub(crate) use self::reservations::host_name;
-use self::reservations::{AppliedReservations, Reservations};
+use self::reservations::{AppliedReservations, Reservations, keeps_bare_reservations};
 use self::static_subnet::{StaticSubnet, static_entries};
-pub(crate) use self::text::{has_credentials, parse_published};
+use self::subnet::MergeSettings;
+pub(crate) use self::text::{has_credentials, named_host, parse_published};
 use crate::config::KeaConfig;
 use crate::dhcp::{DhcpSubnets, build_dhcp_subnets};
 use crate::draft::{DraftRequest, FileDraft, OutputDraft, read_operator_file};
@@ -38,8 +42,10 @@ use crate::hold::Holds;
 use crate::served::ServedDhcp;
 use crate::warning::Warnings;
 
+/// `socket` is the output's `control_socket`.
 pub(crate) fn render_kea_file<'a>(
     config: &'a KeaConfig,
+    socket: Option<&Path>,
     request: &DraftRequest<'_>,
     warnings: &mut Warnings,
 ) -> Result<OutputDraft<'a>, FileError> {
@@ -57,20 +63,39 @@ pub(crate) fn render_kea_file<'a>(
     let matching = &match_subnets(file, declared, subnets, served, request.baseline);
     matching.warn_of_shared_selectors(warnings);
 
-    let (mut root, applied) = merge(
-        file,
-        declared,
-        matching,
-        subnets,
-        config.lease_seconds,
-        warnings,
-    );
+    let settings = MergeSettings {
+        lease_seconds: config.lease_seconds,
+        keeps_bare_reservations: keeps_bare_reservations(&file.value),
+    };
+    let (mut root, applied) = merge(file, declared, matching, subnets, settings, warnings);
+    let has_former_ids = request
+        .baseline
+        .is_some_and(|it| it.losses.has_changed_subnet_id)
+        || matching.subnets.iter().any(StaticSubnet::has_new_id);
+    if has_former_ids {
+        leases::enable_lease_checks(&mut root, file, warnings);
+    }
     draft.push(format_args!("{}\n", text::OneRecordPerLine(&root)));
     let next = text::read_served(draft.body());
     warn_of_unused_pools(matching, &next, warnings);
     let holds = served.holds(&next, matching.holds.clone(), request);
+    let lease_times = LazyCell::new(|| leases::lease_times(&parse_published(&draft.previous)));
+    let mut withdrawals = served.withdrawals(&next, &holds, move |it| {
+        lease_times.get(&it).copied().unwrap_or(0)
+    });
+    leases::note_stale_leases(&next, &withdrawals, socket, warnings);
+    let renumbered = leases::renumbered_subnets(&draft.previous, draft.body(), &holds);
+    withdrawals.changes_subnet_id = !renumbered.is_empty();
+    if withdrawals.changes_subnet_id && root.is_array() {
+        warnings.push_note(leases::lease_checks_note(&renumbered));
+    }
+    if withdrawals.changes_subnet_id {
+        leases::enable_lease_checks(&mut root, file, warnings);
+    }
     if !holds.is_empty() {
         held::restore_held(&mut root, &parse_published(&draft.previous), &holds);
+    }
+    if withdrawals.changes_subnet_id || !holds.is_empty() {
         draft.clear();
         draft.push(format_args!("{}\n", text::OneRecordPerLine(&root)));
     }
@@ -83,6 +108,7 @@ pub(crate) fn render_kea_file<'a>(
         applied: &applied,
         holds: &holds,
         served,
+        keeps_bare_reservations: settings.keeps_bare_reservations,
     };
     let mut effects = pool_servers(request.selection);
     if config.static_file.is_some() {
@@ -92,6 +118,7 @@ pub(crate) fn render_kea_file<'a>(
         files: vec![draft],
         holds,
         effects,
+        withdrawals,
         includes: file.includes.clone(),
     })
 }
@@ -101,18 +128,18 @@ fn merge(
     declared: &[KeaSubnet<'_>],
     matching: &Matching<'_>,
     subnets: &DhcpSubnets<'_>,
-    lease_seconds: Option<u32>,
+    settings: MergeSettings,
     warnings: &mut Warnings,
 ) -> (Value, AppliedReservations) {
     let (mut root, mut applied) = (file.value.clone(), AppliedReservations::new());
     let global_entries = static_entries(file, "/Dhcp4", "reservations");
-    let mut global = Reservations::new(&global_entries);
+    let mut global = Reservations::new(&global_entries, settings.keeps_bare_reservations);
     let (mut replacements, mut added) = (BTreeMap::<_, Vec<Value>>::new(), Vec::new());
     for statics in &matching.subnets {
         let entry = subnet::merge_subnet(
             statics,
             &subnets[&statics.prefix],
-            lease_seconds,
+            settings,
             &mut global,
             &mut applied,
             warnings,
@@ -133,24 +160,11 @@ fn merge(
         }
     }
     held::subnet_list(&mut root, &Value::Null).extend(added);
-    if let Some(Value::Object(settings)) = root.get_mut("Dhcp4") {
-        settings.insert(
+    if let Some(Value::Object(parameters)) = root.get_mut("Dhcp4") {
+        parameters.insert(
             "reservations".to_owned(),
             global.into_entries(&mut applied).into(),
         );
-        // Otherwise a host's own lease, under the former id, keeps it from its address.
-        if matching.subnets.iter().any(StaticSubnet::has_new_id)
-            && let Value::Object(checks) =
-                settings.entry("sanity-checks").or_insert_with(|| json!({}))
-            && let Some(mode @ ("none" | "warn" | "del")) = checks
-                .entry("lease-checks")
-                .or_insert_with(|| "fix".into())
-                .as_str()
-        {
-            warnings.push_at(file.location("/Dhcp4/sanity-checks/lease-checks"), format!(
-                "lease-checks {mode}: clients lose their leases when a split or merge changes their subnet's id; set it to fix"
-            ));
-        }
     }
     (root, applied)
 }

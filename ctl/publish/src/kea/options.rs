@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::static_subnet::{StaticSubnet, static_entries, static_option};
 use crate::dhcp::DhcpSubnet;
 use crate::pool_options::PoolOptions;
-use crate::warning::Warnings;
+use crate::warning::{Severity, Warnings};
 
 /// What the pools and reservations of a subnet inherit.
 #[derive(Debug)]
@@ -61,13 +61,14 @@ impl<'a> SubnetOptions<'a> {
                         let Some(own) = static_option(statics.file, &class.pointer, code) else {
                             continue;
                         };
-                        warnings.push_at(own.at, format!("subnet {}: its {name} overrides {} of the class {}; if the class has clients there, give pool {} the global value, or else use --accept", scope.prefix, own.value["data"], class.value["name"], subnet.options.pool.name));
+                        // `Effect::ClassOption` warns if clients of the class had its value before.
+                        warnings.push_as(Severity::Note, own.at, format!("subnet {}: its {name} overrides {} of the class {}; if the class has clients there, give pool {} the global value, or else use --accept", scope.prefix, own.value["data"], class.value["name"], subnet.options.pool.name));
                     }
                     options.set(entry, code, value);
                 }
             } else if stated.is_some() {
                 for pool in lacking {
-                    warnings.push_at(statics.locate_option(code), format!("pool {pool}: its clients get {name} from the static file, and its claims do not show that; set it in the pool, or remove the option"));
+                    warnings.push_as(Severity::Retired, statics.locate_option(code), format!("pool {pool}: its clients get {name} from the static file, and its claims do not show that; set it in the pool, or remove the option"));
                 }
             }
         }

@@ -12,6 +12,9 @@ use crate::dhcp::FixedHost;
 use crate::left_out::LeftOut;
 use crate::warning::Warnings;
 
+/// The keys whose values Kea only stores.
+const REMARK_KEYS: [&str; 2] = ["comment", "user-context"];
+
 /// By JSON pointer, the static reservations that apply to a claim, with its address.
 pub(super) type AppliedReservations = HashMap<String, Address>;
 
@@ -25,11 +28,13 @@ pub(super) struct Reservations<'a> {
     by_mac: HashMap<String, usize>,
     /// Only the static ones, because no two claims have one address.
     addresses: HashMap<Address, &'a Location>,
+    keeps_bare_reservations: bool,
 }
 
 impl<'a> Reservations<'a> {
-    pub(super) fn new(statics: &'a [StaticEntry<'a>]) -> Self {
+    pub(super) fn new(statics: &'a [StaticEntry<'a>], keeps_bare_reservations: bool) -> Self {
         let mut list = Self {
+            keeps_bare_reservations,
             statics,
             ..Self::default()
         };
@@ -104,18 +109,58 @@ impl<'a> Reservations<'a> {
             statics
                 .filter_map(|((_, claimed), source)| Some((source.pointer.clone(), (*claimed)?))),
         );
-        let entries = self
-            .entries
-            .into_iter()
-            .filter(|(entry, claimed)| claimed.is_some() || !is_void(entry));
+        let entries = self.entries.into_iter().filter(|(entry, claimed)| {
+            claimed.is_some() || !is_void(entry, self.keeps_bare_reservations)
+        });
         entries.map(|(entry, _)| entry).collect()
     }
 }
 
-/// Whether an entry only suppresses the name of a host. Without that host, Kea 2.2 would refuse it.
-pub(super) fn is_void(entry: &Value) -> bool {
-    entry["hostname"] == ""
-        && *entry == json!({ "hw-address": entry["hw-address"], "hostname": "" })
+/// Whether a static reservation that gives its client nothing may still have a purpose. It puts the client into the class `KNOWN`,
+/// and only a whole configuration shows that nothing tests for that class.
+pub(super) fn keeps_bare_reservations(config: &Value) -> bool {
+    !config.is_object() || mentions_known_class(config)
+}
+
+fn mentions_known_class(value: &Value) -> bool {
+    match value {
+        Value::Array(list) => list.iter().any(mentions_known_class),
+        Value::Object(object) => object.iter().any(|(key, value)| match value {
+            _ if REMARK_KEYS.contains(&key.as_str()) => false,
+            // An expression may also test for the class with the keywords `known` and `unknown`.
+            Value::String(text) if key == "test" => text.to_ascii_uppercase().contains("KNOWN"),
+            _ => mentions_known_class(value),
+        }),
+        Value::String(text) => text == "KNOWN" || text == "UNKNOWN",
+        _ => false,
+    }
+}
+
+/// Whether a static reservation is left out unless a claim has its MAC address. Kea 2.2 refuses a reservation that gives its
+/// client nothing, and a migration leaves one behind for each host with a comment or without a name.
+pub(super) fn is_void(entry: &Value, keeps_bare_reservations: bool) -> bool {
+    let gives_nothing = |(key, value): (&String, &Value)| match (key.as_str(), value) {
+        ("hw-address", _) => true,
+        (key, _) if REMARK_KEYS.contains(&key) => true,
+        (_, Value::String(text)) => text.is_empty() || text == "0.0.0.0",
+        (_, Value::Array(list)) => list.is_empty(),
+        _ => false,
+    };
+    // An empty `hostname` only suppresses the name of a claim.
+    (entry["hostname"] == "" || !keeps_bare_reservations)
+        && entry
+            .as_object()
+            .is_some_and(|it| it.iter().all(gives_nothing))
+}
+
+/// Whether a static reservation gives its client only a host name. A migration leaves such an entry for each short name, and no
+/// client is harmed when it stops applying.
+pub(super) fn has_only_host_name(entry: &Value) -> bool {
+    let mut keys = entry.as_object().into_iter().flat_map(|it| it.keys());
+    entry["hostname"].is_string()
+        && keys.all(|it| {
+            ["hw-address", "hostname"].contains(&it.as_str()) || REMARK_KEYS.contains(&it.as_str())
+        })
 }
 
 /// The `hostname` from which Kea makes this full name. A trailing dot says that it needs no suffix.

@@ -17,15 +17,24 @@ use crate::warning::{Warnings, listed};
 /// Kea reads 0 as "choose an id", and refuses 2^32 − 1.
 const SUBNET_ID_MAX: u32 = u32::MAX - 1;
 
+/// What applies to the merge of every subnet.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct MergeSettings {
+    /// The output's `lease_seconds`.
+    pub(super) lease_seconds: Option<u32>,
+    /// Whether a static reservation that gives its client nothing is published.
+    pub(super) keeps_bare_reservations: bool,
+}
+
 pub(super) fn merge_subnet(
     statics: &StaticSubnet<'_>,
     subnet: &DhcpSubnet<'_>,
-    lease_seconds: Option<u32>,
+    settings: MergeSettings,
     global: &mut Reservations<'_>,
     applied: &mut AppliedReservations,
     warnings: &mut Warnings,
 ) -> Value {
-    let scope = &statics.scope();
+    let (scope, lease_seconds) = (&statics.scope(), settings.lease_seconds);
     warn_of_parameters(statics, subnet, lease_seconds, warnings);
     warn_of_hosts_without_router(statics, subnet, warnings);
     let mut entry = with_parameters(scope, lease_seconds);
@@ -35,7 +44,7 @@ pub(super) fn merge_subnet(
     let lifetime = lifetime.and_then(|it| u32::try_from(it.as_u64()?).ok());
     warnings.extend(subnet.short_grace_warnings(lifetime.unwrap_or(0)));
     let options = SubnetOptions::merge(statics, subnet, &mut entry, warnings);
-    let mut own = Reservations::new(&statics.reservations);
+    let mut own = Reservations::new(&statics.reservations, settings.keeps_bare_reservations);
     let uses_own_and_global = (
         scope.uses_own_reservations(),
         scope.uses_global_reservations(),

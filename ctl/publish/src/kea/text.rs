@@ -1,9 +1,11 @@
 //! The text of Kea's published file.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
 use ctl_servers::kea::{parse_network, pool_range};
 use ipam_types::command::Range;
+use ipam_types::prefix::{Address, Prefix};
 use serde_json::{Value, json};
 
 use crate::draft::generated_text;
@@ -92,6 +94,26 @@ pub(super) fn read_served(text: &str) -> ServedDhcp {
         hosts: hosts.into_iter().collect(),
         ..served
     }
+}
+
+/// The id of each subnet in a published file.
+pub(super) fn read_subnet_ids(text: &str) -> BTreeMap<Prefix, &str> {
+    let lines = generated_text(text).unwrap_or_default().lines();
+    let ids = lines.filter_map(|line| {
+        let (cidr, rest) = line.strip_prefix("{\"subnet\": \"")?.split_once('"')?;
+        // Only the subnet's own keys are followed by a space.
+        let id = rest.split_once(", \"id\": ")?.1.split([',', '}']).next()?;
+        Some((parse_network(cidr)?, id))
+    });
+    ids.collect()
+}
+
+/// The address and host name in a reservation's line of a published file.
+pub(crate) fn named_host(line: &str) -> Option<(Address, &str)> {
+    let value_of = |key: &str| line.split_once(key)?.1.split('"').next();
+    let name = value_of("\"hostname\": \"")?.trim_end_matches('.');
+    let address = value_of("\"ip-address\": \"")?.parse().ok()?;
+    (!name.is_empty()).then_some((address, name))
 }
 
 /// Whether a copy of the configuration must not be readable for everybody.

@@ -64,6 +64,16 @@ fn static_kea_settings_follow_the_plan_or_are_named() {
 }
 
 #[test]
+fn a_served_client_that_loses_something_is_named() {
+    check("losses");
+}
+
+#[test]
+fn a_correct_edit_causes_no_warning() {
+    check("correct-edits");
+}
+
+#[test]
 fn a_subnet_with_a_problem_stays_while_the_others_are_published() {
     check("holds");
 }

@@ -1,16 +1,23 @@
 //! Pools and claims from short descriptions, in place of a cluster.
 
+use api::scalar::{Hex128, Time};
+use ctl_core::clock;
 use ipam_types::command::Range;
 use ipam_types::prefix::{Prefix, address_number, address_of_number};
 use serde_json::{Value, from_value, json};
 
 use crate::inventory::{Inventory, InventoryHost, InventoryPool};
 
+/// A claim with the setting `moved` has moved after the files were written.
+const FUTURE: &str = "2200-01-01T00:00:00Z";
 const TIME: &str = "2026-01-01T00:00:00Z";
 
-/// In the order of their creation.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Plan(Vec<Object>);
+pub(super) struct Plan {
+    /// In the order of their creation.
+    objects: Vec<Object>,
+    pub(super) cluster_id: u128,
+}
 
 #[derive(Debug, Clone)]
 struct Object {
@@ -33,20 +40,23 @@ impl Plan {
             blocks: blocks.split(',').map(block).collect(),
             settings: settings.iter().map(ToString::to_string).collect(),
         };
-        match self.0.iter_mut().find(|it| it.name == name) {
+        match self.objects.iter_mut().find(|it| it.name == name) {
             Some(known) => *known = object,
-            None => self.0.push(object),
+            None => self.objects.push(object),
         }
     }
 
     pub(super) fn remove(&mut self, names: &[&str]) {
-        self.0.retain(|it| !names.contains(&it.name.as_str()));
+        self.objects.retain(|it| !names.contains(&it.name.as_str()));
     }
 
     /// Each claim is in the innermost pool around it.
     pub(super) fn inventory(&self) -> Inventory {
-        let (pools, claims): (Vec<_>, Vec<_>) = self.0.iter().partition(|it| it.is_pool);
-        let mut inventory = Inventory::default();
+        let (pools, claims): (Vec<_>, Vec<_>) = self.objects.iter().partition(|it| it.is_pool);
+        let mut inventory = Inventory {
+            cluster_id: Some(Hex128(self.cluster_id)),
+            ..Inventory::default()
+        };
         for pool in &pools {
             let view = from_value(pool.pool_view(&claims)).unwrap();
             inventory
@@ -95,17 +105,26 @@ impl Object {
         let leasable =
             ranges.flat_map(|it| it.without(claims.iter().map(|it| Range::from(it.blocks[0]))));
         let closed = self.get("closed").map(|_| json!({ "type": "Closed", "status": "True", "reason": "", "message": "", "lastTransitionTime": TIME }));
+        // `former=RANGE` is reserved for `dhcp-grace` seconds from now, or else until it is reclaimed.
+        let now_ms = clock::now_ms();
+        let reclaim_at = self
+            .get("dhcp-grace")
+            .map(|it| Time(now_ms + it.parse::<u64>().unwrap() * 1_000));
+        let former = self.all("former").into_iter();
+        let former = former
+            .map(|it| json!({ "addresses": it, "was": "DhcpRange", "reclaimAt": reclaim_at }));
         let status = json!({
+            "formerAddresses": former.collect::<Value>(),
             "cidrs": cidrs.collect::<Value>(),
             "leasableRanges": leasable.map(|it| it.to_string()).collect::<Value>(),
             "dns": { "nameservers": self.all("dns"), "domain": self.get("domain") },
             "routes": self.all("route").iter().map(|it| json!({ "dst": it })).collect::<Value>(),
             "conditions": closed.as_slice(),
-            "phase": "Ready", "allocatedCIDRs": [], "space": "default", "family": "IPv4", "visibility": "private",
+            "phase": "Ready", "allocatedCIDRs": [], "space": self.get("space").unwrap_or("default"), "family": "IPv4", "visibility": "private",
             "minPrefixLength": 0, "maxPrefixLength": 32, "utilization": "0.0000", "fragmentation": "0.0000",
             "capacity": { "total": "0", "allocated": "0", "inUse": "0", "released": "0", "reserved": "0", "available": "0" },
             "children": 0, "claims": { "allocated": 0, "inUse": 0, "released": 0 }, "outOfPolicy": 0,
-            "revision": 1, "contentRevision": 1, "createdAt": TIME, "updatedAt": TIME,
+            "revision": 1, "contentRevision": 1, "createdAt": TIME, "updatedAt": Time(now_ms),
         });
         json!({
             "name": self.name, "strategy": "FirstFit", "usableOnly": true, "status": status,
@@ -129,7 +148,7 @@ impl Object {
             "purpose": self.get("reservation").map(|_| "Reservation"),
             "status": {
                 "phase": "Allocated", "allocatedCIDR": block, "subnet": block, "pool": pool, "generation": generation,
-                "returned": false, "allocatedAt": TIME, "firstAllocatedAt": TIME, "revision": 1, "conditions": [],
+                "returned": false, "allocatedAt": self.get("moved").map_or(TIME, |_| FUTURE), "firstAllocatedAt": TIME, "revision": 1, "conditions": [],
             },
         })
     }

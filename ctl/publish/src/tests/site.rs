@@ -7,7 +7,7 @@ use ctl_servers::zone::parse_soa_serial;
 use tempfile::TempDir;
 
 use super::plan::Plan;
-use crate::config::load_publish_config;
+use crate::config::{PublishConfig, load_publish_config};
 use crate::draft::generated_text;
 use crate::migrate::write_static_files;
 use crate::publisher::{Policy, Publisher};
@@ -43,6 +43,7 @@ impl Site {
                 self.plan.set(kind, name, blocks, settings);
             }
             ["drop", ref names @ ..] => self.plan.remove(names),
+            ["restore"] => self.plan.cluster_id += 1,
             // The text starts in line 3 of NAME.static.
             ["zone", name] => {
                 if !self.read("toml").contains("[[dns]]") {
@@ -104,7 +105,7 @@ impl Site {
         fs::rename(home.join(file), home.join("original")).unwrap();
         self.append("toml", "original_file = 'original'\n");
         let (output, inventory) = (
-            &load_publish_config(&home.join("toml")).unwrap()[0],
+            &load_publish_config(&home.join("toml")).unwrap().outputs[0],
             self.plan.inventory(),
         );
         write_static_files(
@@ -131,10 +132,10 @@ impl Site {
             .build()
             .unwrap();
         match load_publish_config(&config) {
-            Ok(outputs) => {
+            Ok(PublishConfig { outputs, .. }) => {
                 for output in &outputs {
                     runtime.block_on(
-                        Publisher::new(output, &config, &policy, &note)
+                        Publisher::new(output, &outputs, &config, &policy, &note)
                             .publish(&self.plan.inventory()),
                     );
                 }

@@ -7,6 +7,7 @@ pub mod failure;
 pub mod input;
 pub mod manifest;
 pub mod marks;
+pub mod out_of_policy;
 pub mod output;
 pub mod pool_notes;
 pub mod progress;

@@ -1,9 +1,8 @@
-//! Notes on stderr about a pool's unreachable next hops, former addresses and holders that are out of policy.
+//! Notes on stderr about a pool's unreachable next hops and former addresses.
 
 use std::collections::BTreeMap;
 use std::iter::successors;
 
-use api::plural::counted;
 use api::views::{FormerAddresses, Pool, UNREACHABLE_NEXT_HOP_CONDITION};
 use client::{Answer, Client, Consistency, Filter};
 use ipam_types::command::FormerUse;
@@ -85,23 +84,6 @@ pub async fn warn_of_next_hops_after_edit(client: &Client, tenant: &Name, pool: 
         warn_of_next_hops_in_trees(client, tenant, &[&pool.name]).await;
     } else {
         warn_of_next_hop(pool);
-    }
-}
-
-/// Warns if holders may have the address of a router or of a DHCP client.
-pub fn warn_of_holders_out_of_policy(pool: &Pool) {
-    let has_next_hop = pool
-        .status
-        .routes
-        .iter()
-        .flatten()
-        .any(|it| it.gw.is_some());
-    if pool.status.out_of_policy > 0 && (has_next_hop || !pool.dhcp_ranges.is_empty()) {
-        note(&format!(
-            "warning: pool {} has {} out of policy; move each claim at a next hop or in a DHCP range, or edit it with '--router true' or '--in-dhcp-range true'",
-            pool.name,
-            counted(pool.status.out_of_policy, "holder")
-        ));
     }
 }
 

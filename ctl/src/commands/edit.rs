@@ -7,11 +7,12 @@ use api::fields::PoolCidr;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
 use api::plural::counted;
 use api::views::{Claim, Pool};
-use client::Answer;
+use client::{Answer, Consistency};
 use ctl_core::args::{ConfirmFlags, DryRun, word};
 use ctl_core::context::Context;
 use ctl_core::failure::{CliError, is_outage};
 use ctl_core::manifest::Kind;
+use ctl_core::out_of_policy;
 use ctl_core::output::{self, Row};
 use ctl_core::pool_notes;
 use ctl_core::progress::Progress;
@@ -73,7 +74,7 @@ pub(super) async fn pool_edit(context: &Context, edit: &PoolEdit) -> Result<(), 
         .get("gateway")
         .is_some_and(|gateway| !gateway.is_null());
     let mut sets_domain = patch.contains_key("vlanDomain");
-    let answer = if edit.about.editor {
+    let (before, answer) = if edit.about.editor {
         require_no_field_flags(&patch)?;
         let shown = context.client.pool_show(tenant, name).await?.body;
         let revision = edit.if_revision.unwrap_or(shown.status.revision);
@@ -81,10 +82,19 @@ pub(super) async fn pool_edit(context: &Context, edit: &PoolEdit) -> Result<(), 
             |patch| async move { client.pool_edit(tenant, name, &patch, Some(revision)).await };
         let answer = edit_in_editor(Kind::Pool, name, &shown, edit.dry_run, send).await?;
         sets_domain = answer.body.vlan_domain != shown.vlan_domain;
-        answer
+        (Some(shown), answer)
     } else {
         require_changes(&patch)?;
-        client.pool_edit(tenant, name, &patch, if_revision).await?
+        let reader = context.client.with_consistency(Consistency::Linearizable);
+        // Only a warning needs this read, so a refusal is left to the edit.
+        let before = match reader.pool_show(tenant, name).await {
+            Err(error) if is_outage(&error) => return Err(error.into()),
+            read => read.ok().map(|shown| shown.body),
+        };
+        (
+            before,
+            client.pool_edit(tenant, name, &patch, if_revision).await?,
+        )
     };
     let pool = &answer.body;
     if patch_sets_gateway {
@@ -96,7 +106,9 @@ pub(super) async fn pool_edit(context: &Context, edit: &PoolEdit) -> Result<(), 
     if sets_domain {
         vlans::warn_of_domain(&context.client, tenant, pool).await;
     }
-    pool_notes::warn_of_holders_out_of_policy(pool);
+    if let Some(before) = &before {
+        out_of_policy::warn_after_edit(&context.client, tenant, before, pool).await;
+    }
     if edit.dry_run.dry_run {
         pool_notes::warn_of_next_hop(pool);
     } else {

@@ -3,6 +3,7 @@
 use client::{Filter, FreeBlocks};
 use ctl_core::context::{Context, collect};
 use ctl_core::failure::CliError;
+use ctl_core::out_of_policy;
 use ctl_core::output::{self, TreeRows, column, table};
 use ctl_core::pool_notes;
 use ipam_types::name::Name;
@@ -24,7 +25,7 @@ pub(super) async fn run_pool_command(
             let pool = context.client.pool_show(tenant?, &name).await?.body;
             super::plan::print_alias_note(&pool);
             pool_notes::print_former_addresses(&pool);
-            pool_notes::warn_of_holders_out_of_policy(&pool);
+            out_of_policy::warn_of_holders(&pool);
             pool_notes::warn_of_next_hop(&pool);
             context.output.one(&pool)
         }

@@ -109,12 +109,30 @@ async fn guest_reclaims_the_block_that_its_claim_has_moved_from() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn range_over_a_host_causes_a_warning() -> Result<()> {
-    let (_cluster, terminal) = start(&[LAN, "claim create h --cidr 10.3.0.70"]).await?;
+async fn edit_names_only_the_holders_that_it_puts_out_of_policy() -> Result<()> {
+    let hosts = "claim create h --cidr 10.3.0.70; claim create i --cidr 10.3.0.130; claim create r --cidr 10.3.0.3";
+    let (_cluster, terminal) = start(&[LAN, hosts]).await?;
     check_transcript(
         &terminal,
         "
-        pool edit lan --dhcp-range 10.3.0.64/26 | 0 | has 1 holder out of policy
+        pool edit lan --dhcp-range 10.3.0.64/26 --dry-run | 0 | puts 1 holder of pool lan out of policy: h (10.3.0.70/32);
+        pool edit lan --dhcp-range 10.3.0.64/26 | 0 | puts 1 holder of pool lan out of policy: h (10.3.0.70/32);
         pool show lan | 0 | has 1 holder out of policy",
+    )?;
+    for flags in [
+        "--label floor=2",
+        "--dhcp-range 10.3.0.64/27",
+        "--exclude 10.3.0.250",
+    ] {
+        let output = terminal.run("t", &format!("pool edit lan {flags}"))?;
+        assert_eq!(output.code, 0, "{}", output.stderr);
+        assert!(!output.stderr.contains("policy"), "{}", output.stderr);
+    }
+    check_transcript(
+        &terminal,
+        "
+        pool edit lan --dhcp-range 10.3.0.128/26 --dhcp-grace 0s | 0 | puts 1 holder of pool lan out of policy: i (10.3.0.130/32);
+        pool edit lan --route 10.50.0.0/16,gw=10.3.0.3 | 0 | puts 1 holder of pool lan out of policy: r (10.3.0.3/32);
+        pool show lan | 0 | has 2 holders out of policy",
     )
 }

@@ -5,6 +5,7 @@
 //! 3. `detail` reveals nothing internal: no file path, peer address or underlying error.
 
 mod code;
+mod pool_in_use;
 mod pool_limit;
 mod rejection;
 

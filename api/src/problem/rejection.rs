@@ -12,6 +12,7 @@ use ipam_types::prefix::Prefix;
 use ipam_types::view::{AllocationView, Phase, Purpose, ReservedAs};
 use serde_json::{Value, json};
 
+use super::pool_in_use::pool_in_use_detail;
 use super::pool_limit::pool_limit_problem;
 use super::{Code, Problem, Viewer};
 use crate::plural::counted;
@@ -226,8 +227,8 @@ fn rejection_to_problem(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
             children,
             holders,
         } => {
-            let held = [counted(claims, "claim"), counted(children, "child pool")].join(" and ");
-            problem!(PoolInUse, "The pool {pool} holds {held}.";
+            let detail = pool_in_use_detail(pool, *claims, *children, holders);
+            problem!(PoolInUse, "{detail}";
                 "pool": pool, "claims": claims, "children": children, "holders": visible_conflicts_json(holders, viewer))
         }
         Rejection::PoolHasDhcpRange { pool, range } => {

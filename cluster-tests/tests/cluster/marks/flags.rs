@@ -136,3 +136,25 @@ async fn edit_names_only_the_holders_that_it_puts_out_of_policy() -> Result<()> 
         pool show lan | 0 | has 2 holders out of policy",
     )
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refused_deletion_tells_released_blocks_from_claims() -> Result<()> {
+    let hosts = "claim create a --pool lan; claim create b --pool lan; claim release a --yes";
+    let kept = "pool create kept --cidr 10.4.0.0/24 --reclaim-policy retain; claim create k --pool kept; claim release k --yes";
+    let (_cluster, terminal) = start(&[LAN, hosts, kept]).await?;
+    check_transcript(
+        &terminal,
+        "
+        pool delete lan --yes | 5 | holds 1 claim, 1 released block and 0 child pools
+        claim release b --yes | 0 |
+        pool delete lan --yes | 5 | holds 2 released blocks and 0 child pools. The grace period of 10.3.0.2/32 ends at 2
+        pool delete kept --yes | 5 | 10.4.0.0/32 is retained until an operator reclaims it",
+    )?;
+    for index in 0..9 {
+        terminal.run_ok("t", &format!("claim create c{index} --pool lan"))?;
+    }
+    check_transcript(
+        &terminal,
+        "pool delete lan --yes | 5 | holds 11 claims or released blocks",
+    )
+}

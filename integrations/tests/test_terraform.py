@@ -104,6 +104,23 @@ def test_a_replacement_that_cannot_succeed_releases_nothing(tofu, tenant):
     assert "skip_grace_on_destroy" in tofu.run("destroy", status=1)
 
 
+def test_an_exact_address_without_a_pool_is_claimed_from_the_innermost_pool(tofu, tenant):
+    rack = block("pool", "rack", name="rack", parent="lan", cidr="10.0.4.0/24")
+
+    def web(cidr):
+        return claim("web", "depends_on = [ipamd_pool.rack]", pool=None, cidr=cidr)
+
+    for cidr, pool in ("10.0.4.9", "rack"), ("10.0.5.9", "lan"):
+        tofu.apply(rack, web(cidr))
+        tofu.run("plan", "-detailed-exitcode")
+        assert (tofu["claim.web"]["pool"], tenant.claims()) == (pool, {"web": f"{cidr}/32"})
+    tenant.request("POST", "pools", {"name": "twin", "space": "other", "cidrs": ["10.0.0.0/16"]})
+    tofu.run("plan", "-detailed-exitcode")
+    assert "contains 192.0.2.1/32" in tofu.write(rack, web("192.0.2.1")).run("apply", status=1)
+    assert "lan (space default), twin (space other)" in tofu.write(rack, web("10.0.6.9")).run("apply", status=1)
+    assert tenant.claims() == {"web": "10.0.5.9/32"}
+
+
 @pytest.mark.smoke
 def test_an_import_is_followed_by_an_empty_plan(tofu, tenant):
     tofu.provider["token_file"] = str(tenant.cluster.secrets / "admin.token")
@@ -224,7 +241,8 @@ def test_pools_are_resized_renamed_and_moved_under_their_claims(tofu, tenant):
     assert set(tofu.apply(*last).values()) == {"update"}
     tofu.assert_settled()
     assert (tofu["claim.far"]["generation"], tenant.claims()) == (before[0]["generation"], before[1])
-    assert "must be replaced" in tofu.write(*config("campus", "10.2.0.0/23", 25, "red", "row")).run("plan")
+    output = tofu.write(*config("campus", "10.2.0.0/23", 25, "red", "row")).run("plan", status=1)
+    assert "campus would lose 10.1.0.0/23" in output and "10.1.0.150/32 is outside 10.2.0.0/23" in output
     tofu.write(*last).run("destroy")
     assert [pool["name"] for pool in tenant.request("GET", "pools")["items"]] == ["lan"]
 

@@ -79,6 +79,15 @@ impl ResourceKind {
         format!("ipamd_{}", self.noun())
     }
 
+    /// The attribute that names the pool from which it has its blocks.
+    pub(crate) fn source_attribute(self) -> Option<&'static str> {
+        match self {
+            Self::Tenant => None,
+            Self::Pool => Some("parent"),
+            Self::Claim => Some("pool"),
+        }
+    }
+
     /// The fields of its documents in the API.
     pub(crate) fn fields(self) -> Fields {
         match self {

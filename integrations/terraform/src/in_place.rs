@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::problem::Code;
+use ipam_types::prefix::Prefix;
 use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
@@ -31,6 +32,8 @@ pub(crate) struct OtherResourceChanges {
     pub(crate) changing: BTreeSet<String>,
     /// The ticket of each pool that gives up its addresses, by its ID.
     pub(crate) replaced: BTreeMap<String, String>,
+    /// The blocks in which the successor of each replaced pool lies, if they are known.
+    pub(crate) successor_bounds: BTreeMap<String, Vec<Prefix>>,
 }
 
 /// A change to an existing resource, while it is planned.

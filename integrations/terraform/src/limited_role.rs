@@ -20,10 +20,8 @@ pub(crate) async fn check_destination(
     prior: &Value,
     config: &Value,
 ) -> Result<Option<Diagnostic>, ProviderError> {
-    let field = match kind {
-        ResourceKind::Tenant => return Ok(None),
-        ResourceKind::Pool => "parent",
-        ResourceKind::Claim => "pool",
+    let Some(field) = kind.source_attribute() else {
+        return Ok(None);
     };
     let (source, tenant) = (&config[field], session.tenant_of(config));
     let tenant = tenant.unwrap_or_else(|_| prior["tenant"].clone());

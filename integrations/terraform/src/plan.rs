@@ -85,6 +85,9 @@ pub(crate) fn validate_config_offline(
     if request["name"].is_null() {
         request["name"] = json!("unknown");
     }
+    if kind == ResourceKind::Claim && crate::pool_of_block::needs_pool(&request) {
+        request["pool"] = json!("unknown");
+    }
     let Err(problem) = convert::parse_create_request(kind, &request) else {
         return Ok(());
     };

@@ -34,6 +34,9 @@ pub(crate) struct ResourcePrivateState {
     /// From a plan: the create may take over the object that has this state.
     #[serde(skip_serializing_if = "Value::is_null")]
     pub(crate) replaces: Value,
+    /// From the plan of a pool's create: its settings for a destroy. Terraform also passes them to the destroy of a replacement.
+    #[serde(skip_serializing_if = "Value::is_null")]
+    pub(crate) successor: Value,
 }
 
 impl ResourcePrivateState {

@@ -7,10 +7,12 @@ use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
 use crate::convert::tenant_qualified_name;
+use crate::destroyed_pools::DestroyedPools;
 use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::in_place::OtherResourceChanges;
 use crate::notes::PlanToApplyNote;
 use crate::plan::{self, ResourcePlan};
+use crate::pool_destroy::{self, DestroyCause};
 use crate::private::ResourcePrivateState;
 use crate::remote::RemoteObject;
 use crate::session::ProviderSession;
@@ -39,6 +41,9 @@ struct TerraformRunState {
     previous_ids: BTreeMap<String, String>,
     /// The ticket of the resource that deletes each claim, by its current and former IDs.
     deleted_claims: BTreeMap<String, String>,
+    /// The state of each pool, by ID. Terraform plans a tainted pool as a create, without its state.
+    pool_states: BTreeMap<String, Value>,
+    destroyed_pools: DestroyedPools,
     other_changes: OtherResourceChanges,
 }
 
@@ -91,6 +96,9 @@ impl Provider {
                 .entry((kind, id.to_owned()))
                 .or_default()
                 .push(marker::identity_attributes(state));
+            if kind == ResourceKind::Pool {
+                run.pool_states.insert(id.to_owned(), state.clone());
+            }
         }
     }
 
@@ -143,9 +151,13 @@ impl Provider {
         }
         if config.is_null() {
             self.record_planned_deletion(kind, prior, private, &ticket)?;
-            return Ok(held_id.map_or(Ok(()), |id| {
-                self.reserve_resource_id(kind, id, &ticket, IdUsage::Deletes)
-            })?);
+            if let Some(id) = held_id {
+                self.reserve_resource_id(kind, id, &ticket, IdUsage::Deletes)?;
+                let checked =
+                    self.check_destroy(kind, prior, &Value::Null, DestroyCause::Configuration);
+                outcome.warnings.extend(checked.await?);
+            }
+            return Ok(());
         }
         if let Some(lost) = &private.lost
             && !prior.is_null()
@@ -184,16 +196,24 @@ impl Provider {
         let unchecked = limited_role::check_destination(&session, kind, prior, config).await?;
         outcome.warnings.extend(unchecked);
         if !replace.is_empty() {
-            outcome.warnings.extend(
-                replacement::dry_run_replacement(&session, kind, prior, config, &others.changing)
-                    .await?,
-            );
+            self.check_replacement(kind, prior, config, &state, &others, outcome)
+                .await?;
+        } else if let Some(id) = held_id {
+            let pools = &mut lock_mutex(&self.run).destroyed_pools;
+            outcome
+                .warnings
+                .extend(pools.record_staying_holder(kind, id, &state));
         }
         if let Some(id) = id.filter(|_| prior.is_null()) {
             self.check_create(&session, kind, &id, &state, outcome)
                 .await?;
-            // An unknown ID makes Terraform plan the claims of a replaced pool as changed.
             let is_replaced = others.replaced.values().any(|other| *other == ticket);
+            if kind == ResourceKind::Pool && !is_replaced {
+                self.check_requested_replacement(&id, &state, private, outcome)
+                    .await?;
+            }
+            // An unknown ID makes Terraform plan the claims of a replaced pool as changed. After `-replace` or a taint the ID
+            // stays known, because `create_before_destroy` may keep the pool, and its claims must then keep their blocks.
             state["id"] = if is_replaced {
                 unknown_value()
             } else {
@@ -279,6 +299,81 @@ impl Provider {
         Ok(id)
     }
 
+    /// Checks both halves of a replacement that a change of the configuration causes.
+    async fn check_replacement(
+        &self,
+        kind: ResourceKind,
+        prior: &Value,
+        config: &Value,
+        planned: &Value,
+        others: &OtherResourceChanges,
+        outcome: &mut ProviderCallOutcome,
+    ) -> Result<(), ProviderError> {
+        let session = self.session()?;
+        let unchecked =
+            replacement::dry_run_replacement(&session, kind, prior, config, &others.changing)
+                .await?;
+        outcome.warnings.extend(unchecked);
+        replacement::require_block_in_successor(&session, kind, prior, config, others).await?;
+        if let (ResourceKind::Pool, Some(id)) = (kind, prior["id"].as_str())
+            && let Some(bounds) = replacement::successor_bounds(prior, config, others)
+        {
+            lock_mutex(&self.run)
+                .other_changes
+                .successor_bounds
+                .insert(id.to_owned(), bounds);
+        }
+        let checked = self.check_destroy(kind, prior, planned, DestroyCause::Configuration);
+        outcome.warnings.extend(checked.await?);
+        Ok(())
+    }
+
+    /// Checks the create of a pool that the state has already, which is how `-replace` and a taint appear to a provider.
+    async fn check_requested_replacement(
+        &self,
+        id: &str,
+        planned: &Value,
+        private: &ResourcePrivateState,
+        outcome: &mut ProviderCallOutcome,
+    ) -> Result<(), ProviderError> {
+        let old_id = private.kept_id.as_deref().unwrap_or(id);
+        let Some(prior) = lock_mutex(&self.run).pool_states.get(old_id).cloned() else {
+            return Ok(());
+        };
+        let checked =
+            self.check_destroy(ResourceKind::Pool, &prior, planned, DestroyCause::Request);
+        let warnings = checked.await?;
+        if private.ticket.is_some() {
+            let pools = &mut lock_mutex(&self.run).destroyed_pools;
+            pools.defer_warnings(id, warnings);
+        } else {
+            outcome.warnings.extend(warnings);
+        }
+        Ok(())
+    }
+
+    /// Checks the destroy of a pool, and returns warnings. `successor` is the planned state of its replacement, or null.
+    async fn check_destroy(
+        &self,
+        kind: ResourceKind,
+        prior: &Value,
+        successor: &Value,
+        cause: DestroyCause,
+    ) -> Result<Vec<Diagnostic>, ProviderError> {
+        let (ResourceKind::Pool, Some(id)) = (kind, prior["id"].as_str()) else {
+            return Ok(Vec::new());
+        };
+        let session = self.session()?;
+        let is_in_state = |kind, id| lock_mutex(&self.run).identities.contains_key(&(kind, id));
+        let mut warnings =
+            pool_destroy::check_pool_destroy(&session, prior, successor, cause, is_in_state)
+                .await?;
+        if cause == DestroyCause::Configuration {
+            warnings.extend(lock_mutex(&self.run).destroyed_pools.record_destroy(id));
+        }
+        Ok(warnings)
+    }
+
     /// Decides what a create may do with an existing object of its name.
     async fn check_create(
         &self,
@@ -296,6 +391,9 @@ impl Provider {
             .get(&(kind, id.to_owned()))
             .cloned()
             .unwrap_or_default();
+        if kind == ResourceKind::Pool {
+            outcome.private.successor = pool_destroy::destroy_settings(state);
+        }
         outcome.private.replaces = existing::check_create_against_existing(
             session,
             kind,
@@ -404,7 +502,8 @@ impl Provider {
             .clone_from(&private.former_names);
         let session = self.session()?;
         if planned.is_null() {
-            apply::destroy_resource(&session, kind, prior).await?;
+            let state = pool_destroy::with_successor_settings(prior, &private.successor);
+            apply::destroy_resource(&session, kind, &state).await?;
             PlanToApplyNote::Replacing.take(kind, prior);
             outcome.state = Value::Null;
         } else if prior.is_null() {

@@ -12,6 +12,7 @@ use crate::attributes::ResourceKind;
 use crate::convert;
 use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::marker::{self, ObjectOwnership};
+use crate::pool_of_block::with_pool_of_block;
 use crate::reshape::ReshapeStep;
 use crate::session::{ProviderSession, parse_name_attribute};
 
@@ -113,6 +114,10 @@ impl<'a> RemoteObject<'a> {
 
     async fn send_create(&self, client: &Client, request: Value) -> Result<Value, ProviderError> {
         let tenant = &self.tenant;
+        let request = match self.kind {
+            ResourceKind::Claim => with_pool_of_block(self.session, tenant, request).await?,
+            ResourceKind::Tenant | ResourceKind::Pool => request,
+        };
         convert::parse_create_request(self.kind, &request)?;
         self.session.record_reachability(match self.kind {
             ResourceKind::Tenant => client

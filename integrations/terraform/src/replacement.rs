@@ -3,13 +3,17 @@
 use std::collections::BTreeSet;
 
 use api::problem::{Code, Problem};
+use api::views::Pool;
 use api::vlan::VlanRequest;
 use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use serde_json::Value;
 
 use crate::attributes::ResourceKind;
 use crate::convert::{self, tenant_qualified_name};
 use crate::diagnostic::{Diagnostic, ProviderError};
+use crate::in_place::OtherResourceChanges;
+use crate::pool_of_block::innermost_pools;
 use crate::remote::RemoteObject;
 use crate::session::ProviderSession;
 use crate::value::{is_fully_known, list_items};
@@ -121,6 +125,87 @@ pub(crate) async fn dry_run_replacement(
         return Err(failure);
     }
     Ok(may_fail_warning(failure, config))
+}
+
+/// The blocks that a configuration asks for by address.
+fn exact_blocks(config: &Value) -> Vec<Prefix> {
+    let entries = list_items(&config["cidrs"]).chain([&config["cidr"]]);
+    entries.filter_map(convert::parse_cidr_or_address).collect()
+}
+
+/// The bounds of the replaced pool that a resource follows. Only the unknown `id` of that pool shows that it does.
+fn followed_pool_bounds<'a>(
+    kind: ResourceKind,
+    prior: &Value,
+    config: &Value,
+    others: &'a OtherResourceChanges,
+) -> Option<&'a Vec<Prefix>> {
+    let field = kind
+        .source_attribute()
+        .filter(|field| !is_fully_known(&config[*field]))?;
+    others.successor_bounds.get(&tenant_qualified_name(
+        prior["tenant"].as_str()?,
+        &prior[field],
+    )?)
+}
+
+/// The blocks in which the successor of a replaced pool lies: its own if the configuration has them, or else its parent's.
+pub(crate) fn successor_bounds(
+    prior: &Value,
+    config: &Value,
+    others: &OtherResourceChanges,
+) -> Option<Vec<Prefix>> {
+    let own = exact_blocks(config);
+    if own.is_empty() || !is_fully_known(&config["cidrs"]) {
+        return followed_pool_bounds(ResourceKind::Pool, prior, config, others).cloned();
+    }
+    Some(own)
+}
+
+/// Refuses a replacement that follows its pool to other addresses, but asks for a block that no pool will have. A dry run cannot
+/// find this, because the new pool does not exist yet.
+pub(crate) async fn require_block_in_successor(
+    session: &ProviderSession,
+    kind: ResourceKind,
+    prior: &Value,
+    config: &Value,
+    others: &OtherResourceChanges,
+) -> Result<(), ProviderError> {
+    let Some(bounds) = followed_pool_bounds(kind, prior, config, others) else {
+        return Ok(());
+    };
+    let tenant = RemoteObject::from_attributes(session, kind, prior)?.tenant;
+    let stays = |pool: &Pool| {
+        let id = format!("{}/{}", pool.tenant.as_ref().unwrap_or(&tenant), pool.name);
+        !others.replaced.contains_key(&id) && prior["id"] != id
+    };
+    for block in exact_blocks(config) {
+        // The unknown value may also turn out to be another pool.
+        let mut successors = others.successor_bounds.values().flatten();
+        if successors.any(|bound| bound.contains(block))
+            || innermost_pools(session, &tenant, block)
+                .await?
+                .iter()
+                .any(stays)
+        {
+            continue;
+        }
+        let bounds: Vec<String> = bounds.iter().map(Prefix::to_string).collect();
+        let detail = format!(
+            "This plan replaces the pool of this {}, and {block} is outside {}, where the new pool will be. Change the block too.",
+            kind.noun(),
+            bounds.join(", ")
+        );
+        let attribute = if config["cidr"].is_null() {
+            "cidrs"
+        } else {
+            "cidr"
+        };
+        return Err(Diagnostic::new("The block is not in the new pool", detail)
+            .at_attribute(attribute)
+            .into());
+    }
+    Ok(())
 }
 
 fn may_fail_warning(failure: ProviderError, config: &Value) -> Option<Diagnostic> {

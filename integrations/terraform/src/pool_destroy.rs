@@ -1,0 +1,244 @@
+//! Checks in the plan that a pool can be destroyed. Terraform releases the claims of a pool first, so a destroy that ipamd
+//! refuses leaves the hosts without addresses.
+//!
+//! The plan fails only if the apply must fail. Otherwise it warns, because a provider does not know three things when it plans a
+//! pool: whether the state has imported a claim, whether `-replace` names a claim, and whether `create_before_destroy` is set.
+
+use api::plural::counted;
+use client::Filter;
+use ipam_types::command::FormerUse;
+use serde_json::{Value, json};
+
+use crate::attributes::ResourceKind;
+use crate::convert::{object_to_attributes, resource_blocks};
+use crate::diagnostic::{Diagnostic, ProviderError};
+use crate::existing::require_existing_matches_plan;
+use crate::marker::{self, ObjectOwnership};
+use crate::remote::{Listing, RemoteObject, list_all_pages};
+use crate::renamed::find_with_ownership;
+use crate::reshape;
+use crate::session::ProviderSession;
+use crate::value::list_items;
+
+/// The most claims and child pools that one message names.
+const HOLDERS_SHOWN_MAX: usize = 10;
+
+/// Why a plan destroys a pool.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DestroyCause {
+    /// The pool was removed from the configuration, or a change replaces it and the resources that refer to its `id`.
+    Configuration,
+    /// `-replace`, a taint or a trigger replaces the pool alone.
+    Request,
+}
+
+/// A claim or child pool.
+struct Holder {
+    kind: ResourceKind,
+    object: Value,
+}
+
+/// Fails if ipamd will refuse to delete the pool that has the state `prior`, and returns warnings if it may. `successor` is the
+/// planned state of the pool's replacement, or null. `is_in_state` says whether Terraform has shown an object with this ID yet.
+pub(crate) async fn check_pool_destroy(
+    session: &ProviderSession,
+    prior: &Value,
+    successor: &Value,
+    cause: DestroyCause,
+    is_in_state: impl Fn(ResourceKind, String) -> bool,
+) -> Result<Vec<Diagnostic>, ProviderError> {
+    if !session.has_client() {
+        return Ok(Vec::new());
+    }
+    let mut remote = RemoteObject::from_attributes(session, ResourceKind::Pool, prior)?;
+    let Some((pool, ObjectOwnership::Own)) = find_with_ownership(&mut remote, prior).await? else {
+        return Ok(Vec::new());
+    };
+    let (id, holders) = (remote.id(), list_holders(&remote).await?);
+    let mut warnings = Vec::new();
+    if let Some(reason) =
+        refusal_reason(&pool, &holders, &with_successor_settings(prior, successor))
+    {
+        if cause == DestroyCause::Configuration || !may_take_over(&remote, prior, successor) {
+            let detail = format!(
+                "{reason} If this plan removes or renames the pool, first apply that setting alone."
+            );
+            return Err(
+                Diagnostic::new(format!("The pool {id} cannot be destroyed"), detail).into(),
+            );
+        }
+        let detail = format!(
+            "Unless the pool has create_before_destroy, the apply releases the claims that it replaces, and then fails. {reason}"
+        );
+        warnings.push(Diagnostic::new(
+            format!("The destroy of the pool {id} may fail"),
+            detail,
+        ));
+    }
+    let is_foreign = |holder: &&Holder| {
+        let state = object_to_attributes(holder.kind, &remote.tenant, &holder.object);
+        marker::creator_workspace(&state).is_none_or(|creator| session.workspace != creator)
+            && !is_in_state(
+                holder.kind,
+                state["id"].as_str().unwrap_or_default().to_owned(),
+            )
+    };
+    let mut names: Vec<String> = holders
+        .iter()
+        .filter(|holder| cause == DestroyCause::Request || is_foreign(holder))
+        .map(Holder::name)
+        .collect();
+    // The lists lack the claims and pools of the tenants with which the pool is shared.
+    let total = count(&pool["status"]["claims"]["allocated"]) + count(&pool["status"]["children"]);
+    if let hidden @ 1.. = total.saturating_sub(holders.len() as u64) {
+        names.insert(0, format!("{} of other tenants", counted(hidden, "holder")));
+    }
+    if !names.is_empty() {
+        let finding = match cause {
+            DestroyCause::Configuration => format!(
+                "The pool has holders that this workspace did not create: {}. Release or move each one that this state has not \
+                 imported.",
+                shortened_list(&names)
+            ),
+            DestroyCause::Request => format!(
+                "-replace, a taint or a trigger replaces only the pool, and not its holders: {}. Replace each of them in the same \
+                 way, or set create_before_destroy on the pool, so that they keep their addresses.",
+                shortened_list(&names)
+            ),
+        };
+        warnings.push(not_empty_warning(&id, &finding));
+    }
+    Ok(warnings)
+}
+
+/// The warning for a pool whose destroy may find a claim or child pool in it.
+pub(crate) fn not_empty_warning(pool_id: &str, finding: &str) -> Diagnostic {
+    Diagnostic::new(
+        format!("The pool {pool_id} may not be empty for its destroy"),
+        format!("{finding} Otherwise the apply fails, even if it has released other addresses."),
+    )
+}
+
+/// The part of a new pool's planned state that [`with_successor_settings`] reads.
+pub(crate) fn destroy_settings(planned: &Value) -> Value {
+    let names = [
+        "tenant",
+        "name",
+        "skip_grace_on_destroy",
+        "dhcp_grace_seconds",
+    ]
+    .into_iter();
+    names.map(|name| (name, planned[name].clone())).collect()
+}
+
+/// The state of a pool for its destroy. Terraform shows a destroy only the old state, so this adds what the replacement's
+/// configuration permits. That needs the same name: under another one, `create_before_destroy` plans the destroy again, and
+/// without the replacement.
+pub(crate) fn with_successor_settings(prior: &Value, successor: &Value) -> Value {
+    let mut state = prior.clone();
+    for (name, permitting) in [
+        ("skip_grace_on_destroy", json!(true)),
+        ("dhcp_grace_seconds", json!(0)),
+    ] {
+        if has_same_name(prior, successor) && successor[name] == permitting {
+            state[name] = permitting;
+        }
+    }
+    state
+}
+
+fn has_same_name(prior: &Value, successor: &Value) -> bool {
+    prior["tenant"] == successor["tenant"] && prior["name"] == successor["name"]
+}
+
+/// Whether `create_before_destroy` would let the successor take over the pool, with its claims and released blocks.
+fn may_take_over(remote: &RemoteObject<'_>, prior: &Value, successor: &Value) -> bool {
+    let held = resource_blocks(prior);
+    let keeps_addresses = reshape::planned_pool_cidrs(prior, successor).is_none_or(|wanted| {
+        wanted
+            .iter()
+            .any(|new| held.iter().any(|old| old.overlaps(*new)))
+    });
+    keeps_addresses && require_existing_matches_plan(remote, successor, prior, false).is_ok()
+}
+
+async fn list_holders(pool: &RemoteObject<'_>) -> Result<Vec<Holder>, ProviderError> {
+    let mut holders = Vec::new();
+    for (kind, listing, parameter) in [
+        (ResourceKind::Claim, Listing::Claims, "pool"),
+        (ResourceKind::Pool, Listing::Pools, "parent"),
+    ] {
+        let filter = Filter::new().by(parameter, pool.name.as_str());
+        let objects = list_all_pages(pool.session, listing, &pool.tenant, filter).await?;
+        holders.extend(objects.into_iter().map(|object| Holder { kind, object }));
+    }
+    Ok(holders)
+}
+
+/// Why the destroy fails even after all holders are released, with the remedy.
+fn refusal_reason(pool: &Value, holders: &[Holder], state: &Value) -> Option<String> {
+    if state["skip_grace_on_destroy"] == true {
+        return None;
+    }
+    let kept = holders
+        .iter()
+        .filter(|holder| holder.is_kept_after_release(pool));
+    let mut kept: Vec<String> = kept.map(Holder::name).collect();
+    if let released @ 1.. = count(&pool["status"]["claims"]["released"]) {
+        kept.insert(0, counted(released, "released block"));
+    }
+    if !kept.is_empty() {
+        return Some(format!(
+            "ipamd deletes no pool that keeps a block for a grace period or under the policy Retain, as it would for: {}. Remove \
+             the claims first and wait until their blocks are free, or set skip_grace_on_destroy = true on the pool.",
+            shortened_list(&kept)
+        ));
+    }
+    let former = list_items(&pool["status"]["formerAddresses"])
+        .filter(|former| former["was"] == FormerUse::DhcpRange.as_str())
+        .map(|former| &former["addresses"]);
+    let range = list_items(&pool["dhcpRanges"])
+        .chain(former)
+        .find_map(Value::as_str)?;
+    (state["dhcp_grace_seconds"] != 0).then(|| {
+        format!("DHCP clients may still lease {range}. Once none does, set dhcp_grace_seconds = 0 on the pool.")
+    })
+}
+
+impl Holder {
+    fn name(&self) -> String {
+        format!(
+            "{} {}",
+            self.kind.noun(),
+            self.object["name"].as_str().unwrap_or_default()
+        )
+    }
+
+    /// Follows the allocator's `grace_period_seconds`. A dry run would need more than the role `viewer`.
+    fn is_kept_after_release(&self, pool: &Value) -> bool {
+        let claim = &self.object;
+        if self.kind != ResourceKind::Claim
+            || claim["purpose"] == "Reservation"
+            || claim["target"] == "ScopeRange"
+        {
+            return false;
+        }
+        let setting = |field: &str| claim.get(field).unwrap_or(&pool[field]);
+        if setting("reclaimPolicy") == "Retain" {
+            pool["maxRetentionSeconds"] != 0
+        } else {
+            count(setting("graceSeconds")) > 0
+        }
+    }
+}
+
+fn count(number: &Value) -> u64 {
+    number.as_u64().unwrap_or_default()
+}
+
+fn shortened_list(names: &[String]) -> String {
+    match names.split_at_checked(HOLDERS_SHOWN_MAX) {
+        Some((shown, more @ [_, ..])) => format!("{} and {} more", shown.join(", "), more.len()),
+        _ => names.join(", "),
+    }
+}

@@ -259,3 +259,61 @@ def assert_documented(options, documented):
 def test_controllers_converge(ansible: Ansible, tenant: Tenant) -> None:
     assert ansible.changes([("pool", {"name": "lan", "controllers": ["west", "east"]})] * 2) == [True, False]
     assert tenant.request("GET", "pools/lan")["controllers"] == ["west", "east"]
+
+
+def test_an_exact_address_without_a_pool_is_claimed_from_the_innermost_pool(ansible: Ansible, tenant: Tenant) -> None:
+    tenant.request("POST", "pools", {"name": "rack", "parent": "lan", "cidr": "10.0.4.0/24"})
+    blocks = {"web": "10.0.4.9", "masked": "10.0.5.9/16", "net": "10.0.8.0/24"}
+    tasks = [("claim", {"name": name, "cidr": cidr}) for name, cidr in blocks.items()]
+    assert ansible.changes(tasks) == [True] * 3
+    assert [tenant.request("GET", f"claims/{name}")["status"]["pool"] for name in blocks] == ["rack", "lan", "lan"]
+    tenant.request("POST", "pools", {"name": "twin", "space": "other", "cidrs": ["10.0.0.0/16"]})
+    refused = [("claim", {"name": "new", "cidr": cidr}) for cidr in ("192.0.2.1", "10.0.6.9", "10.0.6")]
+    *repeated, outside, ambiguous, mistyped = ansible.play(tasks + refused)
+    assert not any(one["failed"] or one["changed"] for one in repeated)
+    assert "contains 192.0.2.1/32" in outside["msg"] and "lan (space default), twin (space other)" in ambiguous["msg"]
+    assert "cidr is '10.0.6'" in mistyped["msg"]
+
+
+def test_check_mode_warns_of_an_edit_of_an_object_that_an_earlier_task_creates(ansible: Ansible, tenant: Tenant) -> None:
+    tasks = [
+        ("pool", {"name": "new", "cidrs": ["10.8.0.0/24"]}),
+        ("pool", {"name": "new", "dhcp_ranges": ["10.8.0.64/26"], "gateway": "first"}),
+        ("pool", {"name": "rack", "parent": "lan", "cidr": "10.0.4.0/24"}),
+        ("pool", {"name": "rack", "prefix_length": 23, "keep_empty_seconds": 600}),
+        ("pool", {"name": "rack", "parent": "lan", "description": "edited"}),
+        ("claim", {"name": "web", "cidr": "10.8.0.9"}),
+        ("claim", {"name": "web", "labels": {"role": "web"}}),
+    ]
+    results = ansible.play(tasks, "--check")
+    assert [(one["failed"], one["changed"]) for one in results] == [(False, True)] * len(tasks), ansible.output
+    assert all("an earlier task creates" in results[index]["warnings"][0] for index in (1, 3, 4, 5, 6))
+    assert ansible.play([("pool", {"name": "new", "strategy": "Nearest"})], "--check")[0]["failed"]
+    assert ansible.play([tasks[1]])[0]["failed"]
+    assert all(ansible.changes(tasks))
+
+
+def test_keyed_groups_accept_the_vlan_which_stays_a_number(ansible: Ansible, tenant: Tenant) -> None:
+    tenant.request("POST", "pools", {"name": "voice", "cidrs": ["10.8.0.0/24"], "vlan": 30})
+    for name, pool in ("phone", "voice"), ("web", "lan"):
+        tenant.request("POST", "claims", {"name": name, "pool": pool})
+    inventory = {
+        "plugin": "ipamd.ipam.claims",
+        "keyed_groups": [{"key": "ipamd_vlan", "prefix": "vlan"}],
+        "groups": {"voice": "ipamd_vlan == 30"},
+        "compose": {"tag": "ipamd_vlan"},
+    }
+    (ansible.directory / "ipamd.yml").write_text(json.dumps(inventory))
+    listed = json.loads(ansible.run("ansible-inventory", "-i", "ipamd.yml", "--list"))
+    groups = {name: group["hosts"] for name, group in listed.items() if "hosts" in group}
+    assert groups == {"vlan_30": ["phone"], "voice": ["phone"], "ungrouped": ["web"]}
+    assert listed["_meta"]["hostvars"]["phone"]["ipamd_vlan"] == listed["_meta"]["hostvars"]["phone"]["tag"] == 30
+
+
+def test_a_refused_deletion_names_the_grace_period(ansible: Ansible, tenant: Tenant) -> None:
+    tenant.request("PATCH", "pools/lan", {"graceSeconds": 600})
+    tenant.request("POST", "claims", {"name": "web", "pool": "lan"})
+    tenant.request("DELETE", "claims/web")
+    (result,) = ansible.play([("pool", {"name": "lan", "state": "absent"})])
+    assert "holds 1 released block" in result["msg"] and "grace period of 10.0.0.2/32 ends at 2" in result["msg"]
+    assert "1 claim" not in result["msg"]

@@ -33,6 +33,8 @@ pool: servers
 keyed_groups:
   - key: ipamd_labels.role
     prefix: role
+  - key: ipamd_vlan
+    prefix: vlan
 """
 
 CONNECTION = ("endpoints", "tenant", "token", "token_file", "ca_file", "cert", "timeout")
@@ -42,6 +44,7 @@ OTHER_OPTIONS = ("plugin", "strict", "compose", "groups", "keyed_groups", "use_e
 
 class InventoryModule(BaseInventoryPlugin, Constructable):  # type: ignore[misc]
     NAME = "ipamd.ipam.claims"
+    is_naming_groups = False
 
     def verify_file(self, path: str) -> bool:
         return bool(super().verify_file(path)) and path.endswith(("ipamd.yml", "ipamd.yaml"))
@@ -81,4 +84,11 @@ class InventoryModule(BaseInventoryPlugin, Constructable):  # type: ignore[misc]
             self.inventory.set_variable(host, name, value)
         self._set_composite_vars(self.get_option("compose"), variables, host, strict)
         self._add_host_to_composed_groups(self.get_option("groups"), variables, host, strict)
+        self.is_naming_groups = True
         self._add_host_to_keyed_groups(self.get_option("keyed_groups"), variables, host, strict)
+        self.is_naming_groups = False
+
+    def _compose(self, *arguments: Any, **options: Any) -> Any:
+        """Evaluates an expression. Ansible drops the whole inventory if a group's key is a number, such as `ipamd_vlan`."""
+        value = super()._compose(*arguments, **options)
+        return str(value) if self.is_naming_groups and isinstance(value, int) and not isinstance(value, bool) else value

@@ -98,10 +98,17 @@ class Task:
             return self.write("POST", self.collection, self.create_request())
         except IpamdError as error:
             lacks_pool = error.code in ("pool_not_found", "no_pool_matches", "no_offering_pool")
-            if not self.module.check_mode or not lacks_pool:
+            if not self.module.check_mode or not (lacks_pool or is_only_valid_as_edit(error)):
                 raise
-            self.module.warn(f"{error} Check mode assumes that an earlier task creates the pool.")
+            missing = "pool" if lacks_pool else f"{self.collection[:-1]} {self.name}"
+            self.module.warn(f"{error} Check mode assumes that an earlier task creates the {missing}.")
             return self.create_request()
+
+
+def is_only_valid_as_edit(error: IpamdError) -> bool:
+    """Whether a create was refused only because it does not say where the pool or claim gets its addresses."""
+    problems = [(one["field"], one["problem"]) for one in error.problem.get("fields", [])]
+    return bool(problems) and all(field in ("cidrs", "prefixLength", "pool") and text == "is missing" for field, text in problems)
 
 
 def lacks_vlan_source(vlan: Any, error: IpamdError) -> bool:

@@ -18,7 +18,11 @@ attributes:
 options:
   name: {type: str, required: true, description: "The claim's name, unique in its tenant."}
   state: {type: str, choices: [present, absent], default: present, description: Whether the claim should exist.}
-  pool: {type: str, description: "The pool, as C(NAME), C(TENANT/NAME) or its CIDR. Set this, O(pool_selector) or O(class)."}
+  pool:
+    description:
+      - The pool, as C(NAME), C(TENANT/NAME) or its CIDR. Set this, O(pool_selector) or O(class).
+      - With only O(cidr), the claim uses the tenant's innermost pool that contains the block.
+    type: str
   pool_selector:
     description: Selects the pool by its labels.
     type: dict
@@ -85,7 +89,7 @@ claim: {type: dict, returned: success, description: "The claim as the API shows 
 problem: {type: dict, returned: failure, description: "The error response of ipamd, with its C(code)."}
 """
 
-from ipaddress import ip_interface
+from ipaddress import ip_interface, ip_network
 from typing import Any
 
 from ansible_collections.ipamd.ipam.plugins.module_utils.api import IpamdError
@@ -151,7 +155,35 @@ PLACEMENT_FIELDS = ("router", "inDhcpRange")
 
 def prepare(task: Task) -> None:
     move_to_labels(task.fields)
+    add_pool_of_block(task)
     remove_mask(task)
+
+
+def add_pool_of_block(task: Task) -> None:
+    """Finds the pool of a claim that has only a `cidr`, as ipamctl does. `family` selects the default class instead."""
+    if "cidr" not in task.fields or task.fields.keys() & {"pool", "poolSelector", "nodeBlock", "class", "family"}:
+        return
+    # An existing claim has its pool, even if other pools have come to contain its block.
+    if task.client.find(task.path):
+        return
+    try:
+        stated = ip_interface(task.fields["cidr"])
+    except ValueError as error:
+        raise IpamdError(f"cidr is {task.fields['cidr']!r}; allowed: an address or a CIDR") from error
+    block = stated.network if stated.ip == stated.network.network_address else ip_network(stated.ip)
+    pools = [
+        pool
+        for pool in task.client.items("pools", {"contains": str(stated.ip)})
+        if any(block[0] in cidr and block[-1] in cidr for cidr in map(ip_network, pool["status"]["allocatedCIDRs"]))
+    ]
+    parents = [pool.get("parent") for pool in pools]
+    innermost = [pool for pool in pools if pool["name"] not in parents]
+    if not innermost:
+        raise IpamdError(f"No pool of the tenant {task.client.tenant} contains {block}.", {"code": "pool_not_found"})
+    if len(innermost) > 1:
+        choices = ", ".join(f"{pool['name']} (space {pool['status']['space']})" for pool in innermost)
+        raise IpamdError(f"Several pools contain {block}. Set pool to one of these: {choices}.")
+    task.fields["pool"] = innermost[0]["name"]
 
 
 def remove_mask(task: Task) -> None:

@@ -33,10 +33,12 @@ def mac_of(host: int, version: int = 0) -> str:
 
 
 def kea_original() -> str:
-    reservations = [{"hw-address": mac_of(host), "ip-address": it, "comment": "by the door"} for host, it in MIGRATED_HOSTS.items()]
     subnet = {"id": 1, "subnet": "10.20.0.0/24", "pools": [{"pool": "10.20.0.100-10.20.0.119"}]}
     subnet |= {"option-data": [{"name": "routers", "data": "10.20.0.1"}]}
-    subnet["reservations"] = [it | {"hostname": f"h{host}.example.org"} for host, it in enumerate(reservations, 1)]
+    subnet["reservations"] = [
+        {"hw-address": mac_of(host), "ip-address": address, "hostname": f"h{host}.example.org", "comment": "by the door"}
+        for host, address in MIGRATED_HOSTS.items()
+    ]
     options = {"domain-name-servers": NAME_SERVER, "domain-name": "example.org", "domain-search": "example.org"}
     settings = {
         "lease-database": {"type": "memfile", "name": f"{HOME}/kea/leases.csv", "lfc-interval": 0},

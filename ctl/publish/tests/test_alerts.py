@@ -19,7 +19,8 @@ EXPORTER, PROMETHEUS = "127.0.0.1:7900", "127.0.0.1:7901"
 def firing(tmp_path: Path) -> Iterator[Callable[[], list[str] | None]]:
     """Returns a function that lists the alerts. The rules have only their waits shortened."""
     rules = (EXAMPLES.parent / "prometheus/alerts.yaml").read_text()
-    (tmp_path / "alerts.yaml").write_text(re.sub(r"for: \w+", "for: 1s", rules).replace("timestamp_seconds > 300", "timestamp_seconds > 9"))
+    rules = re.sub(r"for: \w+", "for: 1s", rules).replace("timestamp_seconds > 300", "timestamp_seconds > 9")
+    (tmp_path / "alerts.yaml").write_text(rules)
     settings = {"global": {"scrape_interval": "1s", "evaluation_interval": "1s"}, "rule_files": ["alerts.yaml"]}
     settings["scrape_configs"] = [{"job_name": "node", "static_configs": [{"targets": [EXPORTER]}]}]
     (tmp_path / "prometheus.yaml").write_text(json.dumps(settings))
@@ -46,7 +47,8 @@ def firing(tmp_path: Path) -> Iterator[Callable[[], list[str] | None]]:
 def configure(tenant: Tenant, metrics_file: str) -> None:
     (tenant.home / "static").write_text(f"{APEX}@ MX 10 post\n")
     zones = 'zones = [{ name = "example.org", static_file = "static", file = "zone" }]'
-    tenant.config.write_text(f'metrics_file = "{metrics_file}"\n[[dns]]\ntenant = "{tenant.name}"\npools = "site=fra"\ncheck = []\n{zones}\n')
+    output = f'[[dns]]\ntenant = "{tenant.name}"\npools = "site=fra"\ncheck = []\n{zones}\n'
+    tenant.config.write_text(f'metrics_file = "{metrics_file}"\n{output}')
 
 
 def test_a_released_mx_target_a_held_subnet_and_a_stopped_follower_fire_alerts(tenant: Tenant, firing: Callable) -> None:

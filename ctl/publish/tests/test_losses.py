@@ -1,4 +1,4 @@
-"""A served client keeps what it has, or `publish` says what it loses. Each test first shows the effect at the real server."""
+"""A client of the real servers keeps what it has, or `publish` says what it loses."""
 
 import re
 
@@ -139,7 +139,8 @@ def test_a_new_vlan_inherits_the_global_options_without_a_warning(site: Lab) -> 
 
 def test_a_migration_of_dnsmasq_keeps_the_lease_time_and_names_a_lost_host_name(lab: Lab) -> None:
     lab.ctl("pool", "delete", "lan", "--yes")
-    lines = ["domain=example.org", "dhcp-range=10.20.0.100,10.20.0.119,255.255.255.0,12h", f"dhcp-host={mac_of(1)},10.20.0.11,door_bell"]
+    lines = ["domain=example.org", "dhcp-range=10.20.0.100,10.20.0.119,255.255.255.0,12h"]
+    lines.append(f"dhcp-host={mac_of(1)},10.20.0.11,door_bell")
     original = write("old.conf", "\n".join(lines) + "\n")
     assert '10.20.0.11 loses its host name "door_bell.example.org"' in lab.ctl("import", original, "--grace=12h").stderr
     lab.add_dnsmasq(lease_seconds=12 * 3600)

@@ -54,7 +54,7 @@ pub(crate) fn render_zone_files<'a>(
     }
     warnings.extend(short_grace_warnings(published.into_iter(), "TTL"));
     if holds.is_empty() {
-        zones.warn_of_unused_omissions(hosts.iter().map(|it| (it.0, it.1)), warnings);
+        zones.warn_of_unused_omissions(&hosts.iter().map(|it| (it.0, it.1)), warnings);
     }
 
     let all = held::served_hosts(&files).take_while(|_| request.baseline.is_none());

@@ -97,7 +97,7 @@ impl<'a> ZoneRecords<'a> {
     /// `hosts` has the address and name of each published host.
     pub(super) fn warn_of_unused_omissions<'b>(
         &self,
-        hosts: impl Iterator<Item = (Address, &'b str)> + Clone,
+        hosts: &(impl Iterator<Item = (Address, &'b str)> + Clone),
         warnings: &mut Warnings,
     ) {
         let all = self.statics.iter().flat_map(|it| &it.omitted);

@@ -28,14 +28,15 @@ pub(super) struct Reservations<'a> {
     by_mac: HashMap<String, usize>,
     /// Only the static ones, because no two claims have one address.
     addresses: HashMap<Address, &'a Location>,
-    keeps_bare_reservations: bool,
+    /// Whether a static entry that gives its client nothing is published.
+    keeps_bare: bool,
 }
 
 impl<'a> Reservations<'a> {
     pub(super) fn new(statics: &'a [StaticEntry<'a>], keeps_bare_reservations: bool) -> Self {
         let mut list = Self {
-            keeps_bare_reservations,
             statics,
+            keeps_bare: keeps_bare_reservations,
             ..Self::default()
         };
         for (index, entry) in statics.iter().enumerate() {
@@ -109,9 +110,10 @@ impl<'a> Reservations<'a> {
             statics
                 .filter_map(|((_, claimed), source)| Some((source.pointer.clone(), (*claimed)?))),
         );
-        let entries = self.entries.into_iter().filter(|(entry, claimed)| {
-            claimed.is_some() || !is_void(entry, self.keeps_bare_reservations)
-        });
+        let entries = self
+            .entries
+            .into_iter()
+            .filter(|(entry, claimed)| claimed.is_some() || !is_void(entry, self.keeps_bare));
         entries.map(|(entry, _)| entry).collect()
     }
 }

@@ -249,7 +249,7 @@ impl Inventory {
 
     /// Whether each host lies in the pool that it names. Otherwise the plan changed between two reads.
     pub(crate) fn is_consistent(&self) -> bool {
-        let mut own = self.hosts.values().filter(|host| !host.pool.contains('/'));
+        let mut own = self.hosts.values().filter(|host| !host.is_in_shared_pool());
         own.all(|host| {
             let pool = self.pools.get(&host.pool);
             pool.is_some_and(|pool| pool.cidr_containing(host.block).is_some())
@@ -404,6 +404,11 @@ impl InventoryHost {
             grace_seconds: claim.grace_seconds,
             reclaim_policy: claim.reclaim_policy,
         })
+    }
+
+    /// Whether its block is from another tenant's pool.
+    pub(crate) fn is_in_shared_pool(&self) -> bool {
+        self.pool.contains('/')
     }
 
     /// Its DNS name and its MAC address, as far as they are valid.

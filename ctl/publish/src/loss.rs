@@ -37,6 +37,8 @@ pub(crate) struct Withdrawals {
     pub(crate) ranges: Vec<(Range, u32)>,
     /// The subnets of the draft. Without its subnet, a former range has no clients that a new host could collide with.
     pub(crate) remaining_subnets: BTreeSet<Prefix>,
+    /// The withdrawn fixed addresses, of this run and earlier ones, that may still be leased and have no new host.
+    pub(crate) former_leases: Vec<FormerLease>,
     /// Whether Kea gets another id for some addresses than their leases have.
     pub(crate) changes_subnet_id: bool,
 }
@@ -50,6 +52,7 @@ pub(crate) struct OpenLosses {
     pub(crate) unserved_claims: Vec<UnservedClaim>,
     pub(crate) unrestored_hosts: Vec<UnrestoredHost>,
     pub(crate) leased_ranges: Vec<LeasedRange>,
+    pub(crate) former_leases: Vec<FormerLease>,
     /// Whether a subnet of Kea has ever got another id. Kea's lease file keeps the former id, so this is never reset.
     pub(crate) has_changed_subnet_id: bool,
 }
@@ -84,6 +87,13 @@ pub(crate) struct LeasedRange {
     pub(crate) is_unrestored: bool,
     /// How long ipamd reserves the addresses after `left_at_ms`, if that is too short. ipamd forgets it when it frees them.
     pub(crate) short_grace_seconds: Option<u64>,
+}
+
+/// A withdrawn fixed address, whose client may have a lease until `until_ms`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FormerLease {
+    pub(crate) record: HostRecord,
+    pub(crate) until_ms: u64,
 }
 
 impl LeasedRange {

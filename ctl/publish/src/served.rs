@@ -3,13 +3,15 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use ctl_core::clock;
 use ipam_types::command::Range;
 use ipam_types::prefix::{Address, Prefix};
 
 use crate::draft::DraftRequest;
+use crate::drift::Baseline;
 use crate::hold::{HoldReason, Holds, widest_around};
 use crate::inventory::{InventoryHost, InventorySelection};
-use crate::loss::{HostRecord, RecordKind, Withdrawals};
+use crate::loss::{FormerLease, HostRecord, RecordKind, Withdrawals};
 
 /// The addresses in the files of a DHCP server.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -135,24 +137,45 @@ impl ServedDhcp {
                 .map(|(range, subnet)| (range, lease_seconds(subnet)))
                 .collect(),
             remaining_subnets: next.subnets.clone(),
-            changes_subnet_id: false,
+            ..Withdrawals::default()
         }
     }
 
-    /// The withdrawn fixed addresses that go to another MAC address here. The server keeps each for its former client until that
-    /// client's lease ends.
-    pub(crate) fn reassigned<'a>(
-        &'a self,
-        withdrawals: &'a Withdrawals,
-    ) -> impl Iterator<Item = (&'a HostRecord, String)> {
-        withdrawals.records.iter().filter_map(|record| {
-            let (address, mac) = (record.address, self.hosts.get(&record.address)?);
-            let text = format!(
-                "{mac} does not get {address} while {former} has a lease of it; if {former} is no longer in use, delete that lease",
-                former = record.label
-            );
-            Some((record, text))
-        })
+    /// Finds the former fixed addresses that have another MAC address here. The server keeps each for its former client until that
+    /// client's lease ends. Returns each with the beginning of a note, and leaves those that have no host yet in `withdrawals`.
+    pub(crate) fn reassigned(
+        &self,
+        withdrawals: &mut Withdrawals,
+        baseline: Option<&Baseline>,
+        lease_seconds_max: impl FnOnce() -> u32,
+    ) -> Vec<(HostRecord, String)> {
+        let now_ms = clock::now_ms();
+        let mut leases = baseline.map_or_default(|it| it.losses.former_leases.clone());
+        leases.retain(|it| it.until_ms > now_ms);
+        if !withdrawals.records.is_empty() {
+            let until_ms = now_ms + u64::from(lease_seconds_max()) * 1_000;
+            let records = withdrawals.records.iter().cloned();
+            leases.extend(records.map(|record| FormerLease { record, until_ms }));
+        }
+        let mut reassigned = Vec::new();
+        for lease in leases {
+            let HostRecord {
+                address,
+                label: former,
+                ..
+            } = &lease.record;
+            match self.hosts.get(address) {
+                None => withdrawals.former_leases.push(lease),
+                Some(mac) if mac == former => {}
+                Some(mac) => {
+                    let text = format!(
+                        "{mac} does not get {address} while {former} has a lease of it; if {former} is no longer in use, delete that lease"
+                    );
+                    reassigned.push((lease.record, text));
+                }
+            }
+        }
+        reassigned
     }
 
     pub(crate) fn leases_from(&self, range: Range) -> bool {

@@ -102,6 +102,10 @@ fn moved_and_relabelled<'a>(
 
 fn describe(host: &InventoryHost, lost: &HostRecord, wanted: &HostRecord, gap: Gap) -> String {
     let cause = match (gap, wanted.kind) {
+        (Gap::Pool, _) if host.is_in_shared_pool() => format!(
+            "a claim in another tenant's pool {} is not published; undo the move",
+            host.pool
+        ),
         (Gap::Pool, _) => format!(
             "no output selects its pool {}; select that pool, or undo the move",
             host.pool

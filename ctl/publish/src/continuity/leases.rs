@@ -12,6 +12,8 @@ use crate::warning::listed;
 /// An edit that is published within this time counts as published at once. Otherwise a `--dhcp-grace` that equals the lease
 /// time would always be too short, because the grace period starts at the edit.
 const PUBLISHING_DELAY_MAX_MS: u64 = 60_000;
+/// ipamd converts a deadline from its own clock for each response, so the deadline can seem a little earlier than it was set.
+const DEADLINE_ERROR_MAX_MS: u64 = 5_000;
 
 /// Returns the former ranges whose leases may still run, except for those whose warning was accepted.
 pub(super) fn review_leased_ranges(
@@ -97,15 +99,17 @@ fn short_grace_warning(comparison: &Comparison<'_>, leased: &mut LeasedRange) ->
     let former = pools.iter().flat_map(|it| &it.former_ranges);
     let (lasting, brief): (Vec<_>, Vec<_>) = former.partition(|it| {
         it.reclaim_at_ms
-            .is_none_or(|at| at >= leased.leased_until_ms())
+            .is_none_or(|at| at + DEADLINE_ERROR_MAX_MS >= leased.leased_until_ms())
     });
-    let unreserved = outside_ranges(leased.range, &pools).into_iter();
-    let subnets = &comparison.draft.withdrawals.remaining_subnets;
-    let free: Vec<Range> = unreserved
+    let mut free: Vec<Range> = outside_ranges(leased.range, &pools)
+        .into_iter()
         .flat_map(|range| range.without(lasting.iter().map(|it| it.range)))
-        .filter(|range| subnets.iter().any(|it| range.overlaps((*it).into())))
         .collect();
-    let known_grace = leased.short_grace_seconds.take();
+    if free.is_empty() {
+        leased.short_grace_seconds = None;
+    }
+    let subnets = &comparison.draft.withdrawals.remaining_subnets;
+    free.retain(|range| subnets.iter().any(|it| range.overlaps((*it).into())));
     let first = Prefix::single(free.first()?.first);
     let around = pools
         .iter()
@@ -115,10 +119,12 @@ fn short_grace_warning(comparison: &Comparison<'_>, leased: &mut LeasedRange) ->
     let brief = brief
         .iter()
         .filter(|it| free.iter().any(|free| free.overlaps(it.range)));
-    let seconds_until = |at_ms: u64| at_ms.saturating_sub(leased.left_at_ms) / 1_000;
+    let seconds_until = |at_ms: u64| (at_ms.saturating_sub(leased.left_at_ms) + 500) / 1_000;
     let grace = match brief.filter_map(|it| it.reclaim_at_ms).min() {
         Some(at_ms) => seconds_until(at_ms),
-        None => known_grace.unwrap_or_else(|| seconds_until(comparison.now_ms)),
+        None => leased
+            .short_grace_seconds
+            .unwrap_or_else(|| seconds_until(comparison.now_ms)),
     };
     leased.short_grace_seconds = Some(grace);
     Some(format!(

@@ -64,6 +64,7 @@ impl Comparison<'_> {
             unserved_claims: hosts::review_unserved_claims(self, edited, review),
             unrestored_hosts: restore::review_unrestored_hosts(self, unrestored, review),
             leased_ranges: leases::review_leased_ranges(self, review),
+            former_leases: draft.withdrawals.former_leases.clone(),
             has_changed_subnet_id: earlier.has_changed_subnet_id
                 || draft.withdrawals.changes_subnet_id,
         };

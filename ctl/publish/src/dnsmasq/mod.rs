@@ -97,8 +97,10 @@ pub(crate) fn render_dnsmasq_files<'a>(
     }
     let next = read_served(hosts.body(), options.body());
     let holds = served.holds(&next, Holds::default(), request);
-    let withdrawals = served.withdrawals(&next, &holds, |_| config.lease_seconds);
-    for (lease, text) in next.reassigned(&withdrawals) {
+    let mut withdrawals = served.withdrawals(&next, &holds, |_| config.lease_seconds);
+    for (lease, text) in
+        next.reassigned(&mut withdrawals, request.baseline, || config.lease_seconds)
+    {
         let (address, mac) = (lease.address, &lease.label);
         warnings.push_note(format!("{text}: dhcp_release INTERFACE {address} {mac}"));
     }

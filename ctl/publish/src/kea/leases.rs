@@ -10,8 +10,7 @@ use serde_json::{Value, json};
 use super::text::read_subnet_ids;
 use crate::config::LEASE_SECONDS_DEFAULT;
 use crate::hold::Holds;
-use crate::loss::Withdrawals;
-use crate::served::ServedDhcp;
+use crate::loss::HostRecord;
 use crate::warning::{Warnings, listed};
 
 /// The socket in Debian's configuration of Kea, for an output without a `control_socket`.
@@ -74,14 +73,13 @@ pub(super) fn lease_times(root: &Value) -> BTreeMap<Prefix, u32> {
 
 /// Adds a note with the command that deletes the lease of each address that goes to another MAC address.
 pub(super) fn note_stale_leases(
-    next: &ServedDhcp,
-    withdrawals: &Withdrawals,
+    reassigned: Vec<(HostRecord, String)>,
     socket: Option<&Path>,
     warnings: &mut Warnings,
 ) {
     let socket = socket.map_or(CONTROL_SOCKET_DEFAULT.into(), Path::to_string_lossy);
     let socket = socket.replace('\'', r"'\''");
-    for (lease, text) in next.reassigned(withdrawals) {
+    for (lease, text) in reassigned {
         let address = lease.address.to_string();
         let request = json!({ "command": "lease4-del", "arguments": { "ip-address": address } });
         warnings.push_note(format!(

@@ -83,7 +83,10 @@ pub(crate) fn render_kea_file<'a>(
     let mut withdrawals = served.withdrawals(&next, &holds, move |it| {
         lease_times.get(&it).copied().unwrap_or(0)
     });
-    leases::note_stale_leases(&next, &withdrawals, socket, warnings);
+    let reassigned = next.reassigned(&mut withdrawals, request.baseline, || {
+        leases::lease_times(&root).into_values().max().unwrap_or(0)
+    });
+    leases::note_stale_leases(reassigned, socket, warnings);
     let renumbered = leases::renumbered_subnets(&draft.previous, draft.body(), &holds);
     withdrawals.changes_subnet_id = !renumbered.is_empty();
     if withdrawals.changes_subnet_id && root.is_array() {

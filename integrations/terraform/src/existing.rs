@@ -83,6 +83,23 @@ pub(crate) fn kept_name_error(kind: ResourceKind, id: &str) -> Diagnostic {
     Diagnostic::new("The name is still in use", detail).at_attribute("name")
 }
 
+/// Refuses a deletion if a resource whose name or tenant is unknown may turn out to need that object.
+pub(crate) fn refuse_ambiguous_deletion(
+    kind: ResourceKind,
+    deleted: &str,
+    name: Option<&str>,
+) -> Result<(), Diagnostic> {
+    if name.is_some_and(|name| deleted.rsplit('/').next() != Some(name)) {
+        return Ok(());
+    }
+    let noun = kind.noun();
+    let detail = format!(
+        "This plan deletes the {noun} {deleted}, and the name or tenant of another {noun} is known only after apply. If they are \
+         the same, the addresses would change. First apply the resource that provides the value, with -target."
+    );
+    Err(Diagnostic::new("A name is not known yet", detail))
+}
+
 /// Refuses an existing object, unless `adopt_existing` is set and the object is from this workspace.
 pub(crate) fn require_adoptable(
     session: &ProviderSession,

@@ -20,8 +20,10 @@ use crate::schema::AttributeRole;
 use crate::value::{is_fully_known, map_entries, unknown_value};
 
 const SIZE_ATTRIBUTES: [&str; 2] = ["cidr", "prefix_length"];
-const RENUMBER_HINT: &str =
+const CLAIM_RENUMBER_HINT: &str =
     "To give up its addresses and get others, run `tofu taint` for this resource first.";
+const POOL_RENUMBER_HINT: &str = "To give up its addresses and get others, run `tofu taint` for the pool and everything in it. If \
+                                  it has a grace period, retained blocks or a DHCP range, first apply skip_grace_on_destroy = true.";
 
 /// What the plan does to other tenants and pools. Terraform plans them before the resources that refer to them.
 #[derive(Debug, Clone, Default)]
@@ -105,7 +107,7 @@ impl InPlaceChange<'_> {
         }
         if self.allow_in_place(&["owner"]) && is_fully_known(&self.state["owner"]) {
             return Err(
-                Diagnostic::new("The owner of a pool cannot change", RENUMBER_HINT)
+                Diagnostic::new("The owner of a pool cannot change", POOL_RENUMBER_HINT)
                     .at_attribute("owner")
                     .into(),
             );
@@ -195,7 +197,7 @@ impl InPlaceChange<'_> {
                 .dry_run_step(&ReshapeStep::Grow(block.length()), prior)
                 .await;
             let advice = format!(
-                "It keeps {}. {RENUMBER_HINT}",
+                "It keeps {}. {CLAIM_RENUMBER_HINT}",
                 prior["cidr"].as_str().unwrap_or_default()
             );
             self.require_dry_run_success(
@@ -300,8 +302,9 @@ impl InPlaceChange<'_> {
 
     async fn check_move(&self) -> Result<(), ProviderError> {
         const MOVE_ERROR_SUMMARY: &str = "The pool cannot move";
-        let advice =
-            format!("`ipamctl pool move --resize-parents` may be able to move it. {RENUMBER_HINT}");
+        let advice = format!(
+            "`ipamctl pool move --resize-parents` may be able to move it. {POOL_RENUMBER_HINT}"
+        );
         let is_same_parent =
             !self.state["parent"].is_null() && self.state["parent"] == self.prior["parent"];
         match reshape::pool_move_request(self.prior, &self.state) {
@@ -316,7 +319,7 @@ impl InPlaceChange<'_> {
             None if is_same_parent && self.is_source_pool_changing("parent") => Ok(()),
             None => {
                 let detail = format!(
-                    "A child pool has the space of its parent, and cannot move to another tenant's pool. {RENUMBER_HINT}"
+                    "A child pool has the space of its parent, and cannot move to another tenant's pool. {POOL_RENUMBER_HINT}"
                 );
                 Err(Diagnostic::new(MOVE_ERROR_SUMMARY, detail)
                     .at_attribute("parent")

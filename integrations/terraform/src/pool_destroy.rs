@@ -5,23 +5,20 @@
 //! pool: whether the state has imported a claim, whether `-replace` names a claim, and whether `create_before_destroy` is set.
 
 use api::plural::counted;
-use client::Filter;
 use ipam_types::command::FormerUse;
 use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;
-use crate::convert::{object_to_attributes, resource_blocks};
+use crate::convert::resource_blocks;
 use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::existing::require_existing_matches_plan;
-use crate::marker::{self, ObjectOwnership};
-use crate::remote::{Listing, RemoteObject, list_all_pages};
+use crate::holders::{Holder, count, hidden_holder_count, list_holders, shortened_list};
+use crate::marker::ObjectOwnership;
+use crate::remote::RemoteObject;
 use crate::renamed::find_with_ownership;
 use crate::reshape;
 use crate::session::ProviderSession;
 use crate::value::list_items;
-
-/// The most claims and child pools that one message names.
-const HOLDERS_SHOWN_MAX: usize = 10;
 
 /// Why a plan destroys a pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,12 +27,6 @@ pub(crate) enum DestroyCause {
     Configuration,
     /// `-replace`, a taint or a trigger replaces the pool alone.
     Request,
-}
-
-/// A claim or child pool.
-struct Holder {
-    kind: ResourceKind,
-    object: Value,
 }
 
 /// Fails if ipamd will refuse to delete the pool that has the state `prior`, and returns warnings if it may. `successor` is the
@@ -61,7 +52,7 @@ pub(crate) async fn check_pool_destroy(
     {
         if cause == DestroyCause::Configuration || !may_take_over(&remote, prior, successor) {
             let detail = format!(
-                "{reason} If this plan removes or renames the pool, first apply that setting alone."
+                "{reason} If this plan removes the pool, or replaces it under another name, first apply that setting alone."
             );
             return Err(
                 Diagnostic::new(format!("The pool {id} cannot be destroyed"), detail).into(),
@@ -75,22 +66,12 @@ pub(crate) async fn check_pool_destroy(
             detail,
         ));
     }
-    let is_foreign = |holder: &&Holder| {
-        let state = object_to_attributes(holder.kind, &remote.tenant, &holder.object);
-        marker::creator_workspace(&state).is_none_or(|creator| session.workspace != creator)
-            && !is_in_state(
-                holder.kind,
-                state["id"].as_str().unwrap_or_default().to_owned(),
-            )
-    };
     let mut names: Vec<String> = holders
         .iter()
-        .filter(|holder| cause == DestroyCause::Request || is_foreign(holder))
+        .filter(|holder| cause == DestroyCause::Request || holder.is_foreign(&remote, &is_in_state))
         .map(Holder::name)
         .collect();
-    // The lists lack the claims and pools of the tenants with which the pool is shared.
-    let total = count(&pool["status"]["claims"]["allocated"]) + count(&pool["status"]["children"]);
-    if let hidden @ 1.. = total.saturating_sub(holders.len() as u64) {
+    if let hidden @ 1.. = hidden_holder_count(&pool, &holders) {
         names.insert(0, format!("{} of other tenants", counted(hidden, "holder")));
     }
     if !names.is_empty() {
@@ -162,19 +143,6 @@ fn may_take_over(remote: &RemoteObject<'_>, prior: &Value, successor: &Value) ->
     keeps_addresses && require_existing_matches_plan(remote, successor, prior, false).is_ok()
 }
 
-async fn list_holders(pool: &RemoteObject<'_>) -> Result<Vec<Holder>, ProviderError> {
-    let mut holders = Vec::new();
-    for (kind, listing, parameter) in [
-        (ResourceKind::Claim, Listing::Claims, "pool"),
-        (ResourceKind::Pool, Listing::Pools, "parent"),
-    ] {
-        let filter = Filter::new().by(parameter, pool.name.as_str());
-        let objects = list_all_pages(pool.session, listing, &pool.tenant, filter).await?;
-        holders.extend(objects.into_iter().map(|object| Holder { kind, object }));
-    }
-    Ok(holders)
-}
-
 /// Why the destroy fails even after all holders are released, with the remedy.
 fn refusal_reason(pool: &Value, holders: &[Holder], state: &Value) -> Option<String> {
     if state["skip_grace_on_destroy"] == true {
@@ -203,42 +171,4 @@ fn refusal_reason(pool: &Value, holders: &[Holder], state: &Value) -> Option<Str
     (state["dhcp_grace_seconds"] != 0).then(|| {
         format!("DHCP clients may still lease {range}. Once none does, set dhcp_grace_seconds = 0 on the pool.")
     })
-}
-
-impl Holder {
-    fn name(&self) -> String {
-        format!(
-            "{} {}",
-            self.kind.noun(),
-            self.object["name"].as_str().unwrap_or_default()
-        )
-    }
-
-    /// Follows the allocator's `grace_period_seconds`. A dry run would need more than the role `viewer`.
-    fn is_kept_after_release(&self, pool: &Value) -> bool {
-        let claim = &self.object;
-        if self.kind != ResourceKind::Claim
-            || claim["purpose"] == "Reservation"
-            || claim["target"] == "ScopeRange"
-        {
-            return false;
-        }
-        let setting = |field: &str| claim.get(field).unwrap_or(&pool[field]);
-        if setting("reclaimPolicy") == "Retain" {
-            pool["maxRetentionSeconds"] != 0
-        } else {
-            count(setting("graceSeconds")) > 0
-        }
-    }
-}
-
-fn count(number: &Value) -> u64 {
-    number.as_u64().unwrap_or_default()
-}
-
-fn shortened_list(names: &[String]) -> String {
-    match names.split_at_checked(HOLDERS_SHOWN_MAX) {
-        Some((shown, more @ [_, ..])) => format!("{} and {} more", shown.join(", "), more.len()),
-        _ => names.join(", "),
-    }
 }

@@ -9,15 +9,17 @@ use crate::attributes::ResourceKind;
 use crate::convert::tenant_qualified_name;
 use crate::destroyed_pools::DestroyedPools;
 use crate::diagnostic::{Diagnostic, ProviderError};
+use crate::existing::{self, refuse_ambiguous_deletion};
 use crate::in_place::OtherResourceChanges;
 use crate::notes::PlanToApplyNote;
 use crate::plan::{self, ResourcePlan};
 use crate::pool_destroy::{self, DestroyCause};
 use crate::private::ResourcePrivateState;
 use crate::remote::RemoteObject;
+use crate::requested_blocks::RequestedBlocks;
 use crate::session::ProviderSession;
 use crate::value::{is_fully_known, unknown_value};
-use crate::{apply, existing, host, limited_role, marker, refresh, replacement};
+use crate::{apply, host, limited_role, marker, occupied, refresh, replacement, tenant_destroy};
 
 /// One instance of the provider. Terraform starts a new one for each plan and each apply.
 #[derive(Default)]
@@ -44,6 +46,7 @@ struct TerraformRunState {
     /// The state of each pool, by ID. Terraform plans a tainted pool as a create, without its state.
     pool_states: BTreeMap<String, Value>,
     destroyed_pools: DestroyedPools,
+    requested_blocks: RequestedBlocks,
     other_changes: OtherResourceChanges,
 }
 
@@ -220,6 +223,14 @@ impl Provider {
                 id.into()
             };
         }
+        if prior.is_null() {
+            lock_mutex(&self.run)
+                .requested_blocks
+                .record_create(kind, config, &state, &ticket)?;
+            let checked =
+                occupied::check_create(&session, kind, config, &state, private, &others.changing);
+            outcome.warnings.extend(checked.await?);
+        }
         outcome.private.ticket = Some(ticket);
         (outcome.state, outcome.replace) = (state, replace);
         Ok(())
@@ -311,8 +322,7 @@ impl Provider {
     ) -> Result<(), ProviderError> {
         let session = self.session()?;
         let unchecked =
-            replacement::dry_run_replacement(&session, kind, prior, config, &others.changing)
-                .await?;
+            replacement::dry_run_replacement(&session, kind, prior, config, others).await?;
         outcome.warnings.extend(unchecked);
         replacement::require_block_in_successor(&session, kind, prior, config, others).await?;
         if let (ResourceKind::Pool, Some(id)) = (kind, prior["id"].as_str())
@@ -352,7 +362,7 @@ impl Provider {
         Ok(())
     }
 
-    /// Checks the destroy of a pool, and returns warnings. `successor` is the planned state of its replacement, or null.
+    /// Checks the destroy of a pool or tenant, and returns warnings. `successor` is the planned state of its replacement, or null.
     async fn check_destroy(
         &self,
         kind: ResourceKind,
@@ -360,11 +370,14 @@ impl Provider {
         successor: &Value,
         cause: DestroyCause,
     ) -> Result<Vec<Diagnostic>, ProviderError> {
+        let session = self.session()?;
+        let is_in_state = |kind, id| lock_mutex(&self.run).identities.contains_key(&(kind, id));
+        if kind == ResourceKind::Tenant {
+            return tenant_destroy::check_tenant_destroy(&session, prior, is_in_state).await;
+        }
         let (ResourceKind::Pool, Some(id)) = (kind, prior["id"].as_str()) else {
             return Ok(Vec::new());
         };
-        let session = self.session()?;
-        let is_in_state = |kind, id| lock_mutex(&self.run).identities.contains_key(&(kind, id));
         let mut warnings =
             pool_destroy::check_pool_destroy(&session, prior, successor, cause, is_in_state)
                 .await?;
@@ -559,23 +572,6 @@ impl TerraformRunState {
             detail,
         ))
     }
-}
-
-/// Refuses a deletion if a resource whose name or tenant is unknown may turn out to need that object.
-fn refuse_ambiguous_deletion(
-    kind: ResourceKind,
-    deleted: &str,
-    name: Option<&str>,
-) -> Result<(), Diagnostic> {
-    if name.is_some_and(|name| deleted.rsplit('/').next() != Some(name)) {
-        return Ok(());
-    }
-    let noun = kind.noun();
-    let detail = format!(
-        "This plan deletes the {noun} {deleted}, and the name or tenant of another {noun} is known only after apply. If they are \
-         the same, the addresses would change. First apply the resource that provides the value, with -target."
-    );
-    Err(Diagnostic::new("A name is not known yet", detail))
 }
 
 fn lock_mutex<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -1,7 +1,5 @@
 //! Checks the plan of a replacement, which gives up a block. Terraform destroys first, so a create that fails leaves none.
 
-use std::collections::BTreeSet;
-
 use api::problem::{Code, Problem};
 use api::views::Pool;
 use api::vlan::VlanRequest;
@@ -49,15 +47,16 @@ pub(crate) fn replacement_warning(
     Some(Diagnostic::new(summary, detail).at_attribute(replace.first()?))
 }
 
-/// Tries the create as a dry run. A refusal that the resource's own destroy may resolve is only a warning. `changing` has the IDs
-/// of the tenants and pools that the plan changes, which a dry run cannot take into account.
+/// Tries the create as a dry run. A refusal that the resource's own destroy may resolve is only a warning. The plan of the create,
+/// which follows, fails if that destroy cannot help: see [`occupied`](crate::occupied).
 pub(crate) async fn dry_run_replacement(
     session: &ProviderSession,
     kind: ResourceKind,
     prior: &Value,
     config: &Value,
-    changing: &BTreeSet<String>,
+    others: &OtherResourceChanges,
 ) -> Result<Option<Diagnostic>, ProviderError> {
+    let changing = &others.changing;
     let mut trial = config.clone();
     trial["name"] = format!("dry-run-{}", marker::random_suffix()).into();
     trial["tenant"] = session
@@ -72,11 +71,7 @@ pub(crate) async fn dry_run_replacement(
     let source = tenant_qualified_name(tenant, &config["pool"])
         .or_else(|| tenant_qualified_name(tenant, &config["parent"]));
     // Without its unknown values, a request shows only whether the role allows its pool.
-    let unchecked = (!is_fully_known(config)).then(|| {
-        let detail = "Some of its values are not known yet, so the plan cannot try the create. Apply what they depend on first, or \
-                      set create_before_destroy.";
-        Diagnostic::new(MAY_FAIL_SUMMARY, detail)
-    });
+    let unchecked = (!is_fully_known(config)).then(|| unknown_values_warning(kind, prior, others));
     if unchecked.is_some() && source.is_none() {
         return Ok(unchecked);
     }
@@ -127,8 +122,35 @@ pub(crate) async fn dry_run_replacement(
     Ok(may_fail_warning(failure, config))
 }
 
+/// `create_before_destroy` also applies to a resource's pool, and makes the replacement of that pool fail.
+fn unknown_values_warning(
+    kind: ResourceKind,
+    prior: &Value,
+    others: &OtherResourceChanges,
+) -> Diagnostic {
+    let source = prior["tenant"].as_str().zip(kind.source_attribute());
+    let pool_id = source.and_then(|(tenant, name)| tenant_qualified_name(tenant, &prior[name]));
+    let detail = if pool_id.is_some_and(|id| others.replaced.contains_key(&id)) {
+        "This plan also replaces its pool, so it cannot try the create. Check that the new pool has room for the block, and does \
+         not reserve it."
+    } else {
+        "Some of its values are not known yet, so the plan cannot try the create. Apply what they depend on first, or set \
+         create_before_destroy on this resource."
+    };
+    Diagnostic::new(MAY_FAIL_SUMMARY, detail)
+}
+
+/// The attribute that has the [`exact_blocks`] of a configuration.
+pub(crate) fn block_attribute(config: &Value) -> &'static str {
+    if config["cidr"].is_null() {
+        "cidrs"
+    } else {
+        "cidr"
+    }
+}
+
 /// The blocks that a configuration asks for by address.
-fn exact_blocks(config: &Value) -> Vec<Prefix> {
+pub(crate) fn exact_blocks(config: &Value) -> Vec<Prefix> {
     let entries = list_items(&config["cidrs"]).chain([&config["cidr"]]);
     entries.filter_map(convert::parse_cidr_or_address).collect()
 }
@@ -196,13 +218,8 @@ pub(crate) async fn require_block_in_successor(
             kind.noun(),
             bounds.join(", ")
         );
-        let attribute = if config["cidr"].is_null() {
-            "cidrs"
-        } else {
-            "cidr"
-        };
         return Err(Diagnostic::new("The block is not in the new pool", detail)
-            .at_attribute(attribute)
+            .at_attribute(block_attribute(config))
             .into());
     }
     Ok(())

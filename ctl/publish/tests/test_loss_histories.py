@@ -196,11 +196,12 @@ class History:
         self.served |= {(claim, it) for it in passed}
 
     def check_guests(self) -> None:
-        """A guest leases the last address of the range. Another asks for the plotter's."""
+        """A guest leases the last address of the range. Another leases the plotter's, if the range has it."""
         last = self.plan.last
         self.guests[last] = f"10.20.0.{last}"
         assert leased_address(self.lab, f"06:00:00:00:00:{last:02x}", self.guests[last]) == self.guests[last]
-        if leased_address(self.lab, "06:00:00:00:01:00", PLOTTER) == PLOTTER:
+        if self.plan.first < 60:
+            assert leased_address(self.lab, "06:00:00:00:01:00", PLOTTER) == PLOTTER
             self.expect_named("plotter", f"plotter.example.org A {PLOTTER}")
         for address in (it for octet, it in self.guests.items() if octet > last):
             if self.lab.ctl("claim", "create", "probe", f"--cidr={address}/32", "--dry-run", code=None).returncode == 0:

@@ -94,7 +94,11 @@ fn moved_and_relabelled<'a>(
         it.reallocated_at_ms
             .is_some_and(|at| u128::from(at) > written_ms)
     });
-    let pairs = moved.flat_map(|host| orphans.iter().map(move |record| (host, *record)));
+    // A claim gets one warning for each kind of record, so more pairs would only take quadratic time.
+    let mut seen = BTreeSet::new();
+    let mut examples = orphans.to_vec();
+    examples.retain(|it| seen.insert((it.kind, Family::of(it.address))));
+    let pairs = moved.flat_map(|host| examples.iter().map(move |record| (host, *record)));
     pairs
         .filter(|(host, record)| host.block.family() == Family::of(record.address))
         .collect()

@@ -58,7 +58,7 @@ class History:
         # For each output, the name or MAC address and the address of each host that the last check found.
         self.served: dict[str, set[tuple[str | None, str]]] = {"dns": set(), "kea": set(), "dnsmasq": set()}
         self.dnsmasq_subnets: list[str] = []
-        self.messages = self.errors = ""
+        self.messages = self.errors = self.notes = ""
         lab.ctl("pool", "delete", "lan", "--yes")
         lab.tenant.pool("site", "10.20.0.0/16", dns={"nameservers": ["192.0.2.1"]})
         child = {"parent": "site", "labels": {}, "gateway": "first"}
@@ -136,6 +136,8 @@ class History:
         """Confirms a removal, if `publish` asks for that and has kept the hosts of those subnets."""
         done = self.lab.publish(code=None)
         self.errors = lines_starting("error:", done.stderr)
+        # A note is printed once, so the forced run does not repeat it.
+        self.notes = lines_starting("note:", done.stderr)
         if done.returncode != 0:
             assert done.returncode == 5 and "--force" in done.stderr, done.stderr
             assert self.unselected or ": subnet " in done.stderr or ": claim " in done.stderr, "nothing had to vanish"
@@ -186,9 +188,10 @@ class History:
 
     def update_dnsmasq(self, subnets: list[str]) -> None:
         """As the guide says: declares each subnet, and deletes the lease of a former MAC address. A restart does both."""
+        advice = self.notes + self.messages
         for new in map(ip_network, set(subnets) - set(self.dnsmasq_subnets)):
             if any(new.overlaps(ip_network(it)) for it in self.dnsmasq_subnets):
-                assert f"dhcp-range=set:ipamd-{new[0]}-{new.prefixlen}," in self.messages, "clients would keep the former mask"
+                assert f"dhcp-range=set:ipamd-{new[0]}-{new.prefixlen}," in advice, "clients would keep the former mask"
         if subnets != self.dnsmasq_subnets or self.served["dnsmasq"] - {(it.mac, it.address) for it in self.hosts}:
             self.dnsmasq_subnets = subnets
             declare_dnsmasq_subnets(subnets)

@@ -10,7 +10,7 @@ use crate::{Client, Error, Filter, Pager};
 /// Other tenants' shared pools count only if the caller may list all tenants' pools.
 ///
 /// # Errors
-/// Those of [`Client::pool_list`].
+/// The errors of [`Client::pool_list`].
 pub async fn innermost_pools(
     client: &Client,
     tenant: &Name,

@@ -263,7 +263,7 @@ impl InventorySelection<'_> {
         self.pools.iter().copied().find(|pool| pool.is_closed)
     }
 
-    /// Those of the addresses that a DHCP server of the space may lease to any client.
+    /// The subset of `addresses` that a DHCP server of the space may lease to any client.
     pub(crate) fn leasable_addresses(&self, addresses: &BTreeSet<Address>) -> BTreeSet<Address> {
         if addresses.is_empty() {
             return BTreeSet::new();
@@ -411,7 +411,7 @@ impl InventoryHost {
         self.pool.contains('/')
     }
 
-    /// Its DNS name and its MAC address, as far as they are valid.
+    /// The claim's DNS name and MAC address, as far as they are valid.
     pub(crate) fn valid_labels(&self) -> impl Iterator<Item = &str> {
         let labels = [&self.name, &self.mac].into_iter();
         labels.filter_map(|it| it.as_ref()?.as_deref().ok())

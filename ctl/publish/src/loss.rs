@@ -1,4 +1,4 @@
-//! What clients lose from one run to the next, and the losses that the baseline keeps open until they are corrected.
+//! The records and DHCP ranges that a run removes from the published files, and the baseline's unresolved warnings about them.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -20,14 +20,15 @@ use crate::text_file;
 #[derive(Debug, Clone, Default, PartialEq, clap::Args, serde::Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ServeFlags {
-    /// TOML configuration file, whose keys are the names of these flags
+    /// TOML configuration file. Its keys are the names of the other flags without the leading dashes, such as `data-dir`
     #[arg(long, env = "IPAMD_CONFIG", value_name = "FILE")]
     #[serde(skip)]
     pub config: Option<PathBuf>,
-    /// Id of this node, 1 or more [default with --cluster-dns: the ordinal in the host name, plus 1]
+    /// ID of this node, a number from 1 that is unique in the cluster [default with --cluster-dns: the pod's ordinal in the host
+    /// name, plus 1]
     #[arg(long, env = "IPAMD_NODE_ID", value_name = "N")]
     pub node_id: Option<u64>,
-    /// Data directory; created if it does not exist
+    /// Directory in which this node stores its Raft log and state; created if it does not exist
     #[arg(long, env = "IPAMD_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
     /// Address and port of the HTTP API
@@ -36,22 +37,25 @@ pub struct ServeFlags {
     /// Address and port for connections from the other nodes
     #[arg(long, env = "IPAMD_PEER_LISTEN", value_name = "ADDR")]
     pub peer_listen: Option<SocketAddr>,
-    /// Initial members and their peer addresses: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT
+    /// ID and peer address of each initial member of the cluster, in the form 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT
     #[arg(long, env = "IPAMD_CLUSTER", value_name = "MEMBERS")]
     pub cluster: Option<Members>,
-    /// Instead of --cluster: the headless service of the stateful set, and the peer port
+    /// In a Kubernetes `StatefulSet`, use this instead of --cluster: the DNS name of the headless Service, and the port of
+    /// --peer-listen
     #[arg(long, env = "IPAMD_CLUSTER_DNS", value_name = "NAME:PORT")]
     pub cluster_dns: Option<HeadlessService>,
-    /// With --cluster-dns: number of pods that form the initial cluster; pods with higher ordinals wait to be added
+    /// With --cluster-dns: the number of pods that form the initial cluster. Any further pods wait until you add them with `ipamctl
+    /// cluster add`
     #[arg(long, env = "IPAMD_REPLICAS", value_name = "N")]
     pub replicas: Option<u64>,
-    /// With --cluster-dns: the stateful set's `spec.ordinals.start` [default: 0]
+    /// With --cluster-dns: the ordinal of the `StatefulSet`'s first pod, if you have set `spec.ordinals.start` [default: 0]
     #[arg(long, env = "IPAMD_ORDINALS_START", value_name = "N")]
     pub ordinals_start: Option<u64>,
-    /// URL at which clients reach this node [default: the address of --listen, with this node's peer host in place of a wildcard]
+    /// URL at which clients reach this node [default: the address of --listen; if that is 0.0.0.0 or `[::]`, the host of this
+    /// node's peer address]
     #[arg(long, env = "IPAMD_ADVERTISE", value_name = "URL")]
     pub advertise: Option<String>,
-    /// Serve HTTPS with this certificate chain, or with a directory that contains tls.crt and tls.key
+    /// Certificate chain with which to serve the API over HTTPS, or a directory that contains tls.crt and tls.key
     #[arg(long, env = "IPAMD_TLS_CERT", value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
     /// Private key for --tls-cert [default: tls.key in the directory of --tls-cert]
@@ -60,22 +64,23 @@ pub struct ServeFlags {
     /// CA certificates for verifying client certificates; a certificate from any other CA is refused
     #[arg(long, env = "IPAMD_CLIENT_CA", value_name = "FILE")]
     pub client_ca: Option<PathBuf>,
-    /// Certificate for mutual TLS between nodes, or a directory that contains tls.crt, tls.key and ca.crt. It must name the host at
-    /// which peers reach this node
+    /// Certificate for mutual TLS between nodes, or a directory that contains tls.crt, tls.key and ca.crt. The certificate must
+    /// include the host name or IP address at which the other nodes reach this node
     #[arg(long, env = "IPAMD_PEER_CERT", value_name = "FILE")]
     pub peer_cert: Option<PathBuf>,
     /// Private key for --peer-cert [default: tls.key in the directory of --peer-cert]
     #[arg(long, env = "IPAMD_PEER_KEY", value_name = "FILE")]
     pub peer_key: Option<PathBuf>,
-    /// CA certificates for verifying peers [default: ca.crt in the directory of --peer-cert]
+    /// CA certificates for verifying the certificates of the other nodes [default: ca.crt in the directory of --peer-cert]
     #[arg(long, env = "IPAMD_PEER_CA", value_name = "FILE")]
     pub peer_ca: Option<PathBuf>,
     /// File that contains the first admin token. Permanently enables access control for the whole cluster
     #[arg(long, env = "IPAMD_BOOTSTRAP_TOKEN_FILE", value_name = "FILE")]
     pub bootstrap_token_file: Option<PathBuf>,
-    /// Accept JWTs from this issuer: ISSUER,audience=AUDIENCE, optionally followed by comma-separated keys=FILE or keys=URL,
-    /// ca=FILE, token=FILE, proxy=URL, groups=CLAIM and subject=CLAIM. For single sign-on in the console: ISSUER,client=ID, optionally
-    /// with secret=FILE, auth=METHOD and scope=SCOPE. May be repeated; in the environment variable, separate issuers with `;`
+    /// Accept JWTs from this issuer, given as ISSUER,audience=AUDIENCE, or as ISSUER,client=ID for single sign-on in the console.
+    /// Further comma-separated options are keys=FILE or keys=URL, ca=FILE, token=FILE, proxy=URL, groups=CLAIM and subject=CLAIM,
+    /// and for single sign-on secret=FILE, auth=METHOD and scope=SCOPE. For several issuers, repeat the flag, or separate them with
+    /// `;` in the environment variable
     #[arg(
         long,
         env = "IPAMD_JWT_ISSUER",
@@ -85,19 +90,24 @@ pub struct ServeFlags {
         hide_env_values = true
     )]
     pub jwt_issuer: Option<Vec<Issuer>>,
-    /// Serve a kube-apiserver as an aggregated API on this address and port, with the certificate of --tls-cert
+    /// Address and port on which to serve ipamd's Kubernetes API, to which a kube-apiserver forwards requests (API aggregation).
+    /// Uses the certificate of --tls-cert
     #[arg(long, env = "IPAMD_AGGREGATED_LISTEN", value_name = "ADDR")]
     pub aggregated_listen: Option<SocketAddr>,
-    /// CA certificates of the kube-apiserver's front proxy: its --requestheader-client-ca-file
+    /// With --aggregated-listen: CA certificates for verifying the kube-apiserver's front proxy client certificate. Use the
+    /// kube-apiserver's --requestheader-client-ca-file
     #[arg(long, env = "IPAMD_AGGREGATED_CA", value_name = "FILE")]
     pub aggregated_ca: Option<PathBuf>,
-    /// Common names that the front proxy's certificate may have, separated by commas, or `*` for any
+    /// With --aggregated-listen: the common names that the kube-apiserver's front proxy client certificate may have, separated by
+    /// commas, or `*` for any
     #[arg(long, env = "IPAMD_AGGREGATED_NAMES", value_name = "NAMES")]
     pub aggregated_names: Option<String>,
-    /// Tenant of aggregated requests that name no Milo project [default: default]
+    /// With --aggregated-listen: the tenant for requests from the kube-apiserver, unless a request names a project of the Milo
+    /// control plane [default: default]
     #[arg(long, env = "IPAMD_AGGREGATED_TENANT", value_name = "NAME")]
     pub aggregated_tenant: Option<String>,
-    /// Accept plaintext on TLS ports, and use it with peers that have no certificate yet, while you migrate a cluster to TLS
+    /// Accept plaintext connections on TLS ports, and connect in plaintext to nodes that have no certificate yet. Use this flag
+    /// while you migrate a cluster to TLS
     #[arg(long, env = "IPAMD_ALLOW_PLAIN", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub allow_plain: Option<bool>,
@@ -105,8 +115,8 @@ pub struct ServeFlags {
     #[arg(long, env = "IPAMD_INSECURE", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub insecure: Option<bool>,
-    /// For tests: let requests advance the clock that expires leases and grace periods. Requires --insecure; the cluster status
-    /// shows any advance permanently
+    /// For tests only: let requests advance the clock that expires claim leases and grace periods. Requires --insecure, and once
+    /// the clock has been advanced, the cluster status shows that permanently
     #[arg(long, env = "IPAMD_TEST_CLOCK", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub test_clock: Option<bool>,
@@ -116,37 +126,40 @@ pub struct ServeFlags {
     /// Format of the log on stderr
     #[arg(long, env = "IPAMD_LOG_FORMAT", value_name = "FORMAT")]
     pub log_format: Option<LogFormat>,
-    /// Log filter, such as info or warn,node=debug [default: `info,openraft=off,sled::config=error`]
+    /// Which messages to log: a level such as `info`, optionally with levels for single modules, as in `warn,node=debug` [default:
+    /// `info,openraft=off,sled::config=error`]
     #[arg(long, env = "IPAMD_LOG_FILTER", value_name = "FILTER")]
     pub log_filter: Option<String>,
     /// Maximum time to delay a shutdown while another member is down or catching up, so that the cluster keeps its quorum [default:
     /// 60000]
     #[arg(long, env = "IPAMD_STOP_WAIT_MS", value_name = "MS")]
     pub stop_wait_ms: Option<u64>,
-    /// Request timeout [default: 5000]
+    /// Maximum time that a request waits for the cluster before it fails with 503 or 504 [default: 5000]
     #[arg(long, env = "IPAMD_REQUEST_TIMEOUT_MS", value_name = "MS")]
     pub request_timeout_ms: Option<u64>,
-    /// Return 503 for local reads once this node has had no contact with the leader for this long. Limits how long a revoked token
-    /// can read from a partitioned node [default: no limit]
+    /// Refuse local reads with 503 once this node has had no contact with the leader for this long. This limits how long a node
+    /// that is cut off keeps accepting a revoked token [default: no limit]
     #[arg(long, env = "IPAMD_READ_STALENESS_MS_MAX", value_name = "MS")]
     pub read_staleness_ms_max: Option<u64>,
-    /// Maximum concurrent requests; further ones get 429 [default: 1024]
+    /// Maximum number of requests that this node handles at once; further requests get 429 [default: 1024]
     #[arg(long, env = "IPAMD_REQUESTS_IN_FLIGHT_MAX", value_name = "COUNT")]
     pub requests_in_flight_max: Option<usize>,
-    /// Maximum requests per second for each tenant, on each node; further ones get 429 [default: no limit]
+    /// Maximum requests per second that this node accepts for each tenant; further requests get 429 [default: no limit]
     #[arg(long, env = "IPAMD_TENANT_RATE_MAX", value_name = "COUNT")]
     pub tenant_rate_max: Option<u32>,
-    /// Maximum requests per second for each token in a tenant, on each node; further ones get 429 [default: no limit]
+    /// Maximum requests per second that this node accepts from each token, counted separately in each tenant; further requests get
+    /// 429 [default: no limit]
     #[arg(long, env = "IPAMD_TOKEN_RATE_MAX", value_name = "COUNT")]
     pub token_rate_max: Option<u32>,
-    /// Maximum open HTTP connections; further ones wait to be accepted [default: 16384, and fewer below 1 GiB of memory]
+    /// Maximum number of open HTTP connections; further connections wait to be accepted [default: 16384, or fewer if the memory
+    /// limit is below 1 GiB]
     #[arg(long, env = "IPAMD_CONNECTIONS_MAX", value_name = "COUNT")]
     pub connections_max: Option<usize>,
-    /// Maximum open watches; further ones get 429 [default: 10000, and fewer below 1 GiB of memory]
+    /// Maximum number of open watches; further watch requests get 429 [default: 10000, or fewer if the memory limit is below 1 GiB]
     #[arg(long, env = "IPAMD_WATCHES_MAX", value_name = "COUNT")]
     pub watches_max: Option<usize>,
-    /// Memory limit of this process, such as 1GiB and at least 128MiB; the cluster refuses growth well before reaching it [default and maximum: the
-    /// smallest of the cgroup limit, the resource limits and physical memory]
+    /// Memory limit of this process, such as 1GiB; the minimum is 128MiB. The cluster refuses new objects before its state takes
+    /// half of this limit [default and maximum: the smallest of the cgroup limit, the resource limits and physical memory]
     #[arg(long, env = "IPAMD_MEMORY_LIMIT", value_name = "SIZE")]
     pub memory_limit: Option<ByteSize>,
     /// Stop when the parent process with this id exits

@@ -42,20 +42,21 @@ const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The flags of `ipamd dev`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct DevFlags {
-    /// How many nodes
+    /// Number of nodes to start, from 1 to 9
     #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=i64::from(DEV_NODES_MAX)))]
     pub nodes: u16,
-    /// HTTP address of the first node; each next one is 10 ports up, and peers one port above HTTP.
-    /// Port 0 takes ports that are free
+    /// HTTP address of the first node, or port 0 to use any free ports. Each further node's HTTP port is 10 higher, and each node's
+    /// peer port is its HTTP port plus 1
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:7400")]
     pub listen: SocketAddr,
-    /// Directory that is kept; without it a temporary one, removed at the end
+    /// Keep the cluster's data in this directory. Without this flag, the data goes to a temporary directory that is deleted on exit
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// With certificates, tokens and roles
+    /// Enable TLS and access control, with generated certificates and example tokens for several access roles
     #[arg(long)]
     pub secure: bool,
-    /// Accept JWTs from this issuer, as `ipamd serve` does; for example to try single sign-on
+    /// Accept JWTs from this issuer, for example to try single sign-on. Takes the same value as in `ipamd serve`, and requires
+    /// --secure
     #[arg(long, value_name = "ISSUER", requires = "secure", value_parser = IssuerParser(validate_issuer))]
     pub jwt_issuer: Vec<String>,
 }

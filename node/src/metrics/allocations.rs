@@ -198,9 +198,12 @@ fn allocations_counter(
 pub(super) fn describe_metrics() {
     metrics::describe_counter!(
         ALLOCATIONS_METRIC,
-        "Claim requests handled by this node; the reason label is the error code."
+        "Claim requests handled by this node, by pool. The label `status` is `success` or `failure`, and `reason` is the error code of a failure."
     );
-    metrics::describe_counter!(RELEASES_METRIC, "Blocks released through this node.");
+    metrics::describe_counter!(
+        RELEASES_METRIC,
+        "Blocks released by requests that this node handled, by pool."
+    );
     metrics::describe_histogram!(
         ALLOCATION_LATENCY_METRIC,
         Unit::Seconds,

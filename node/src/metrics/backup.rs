@@ -18,6 +18,6 @@ pub(super) fn describe_metrics() {
     );
     metrics::describe_gauge!(
         COMPLETE_METRIC,
-        "Up to when the continuous backup is complete, as a Unix timestamp; 0 if there is none."
+        "The time up to which the continuous backup contains every acknowledged write, as a Unix timestamp. 0 if there is no continuous backup."
     );
 }

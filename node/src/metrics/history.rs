@@ -23,10 +23,10 @@ pub(super) fn describe_metrics() {
     );
     metrics::describe_gauge!(
         HISTORY_SHORTFALL_METRIC,
-        "How much shorter the history is than its configured age, because of the limits on event count and size."
+        "How far the retained history falls short of the configured maximum age of events. Above 0 if events were dropped early because of the limits on their number or total size."
     );
     metrics::describe_gauge!(
         STATE_TIME_AHEAD_METRIC,
-        "How far the cluster's time is ahead of the clocks of a majority of the hosts."
+        "How far the cluster's time, with which it dates events, is ahead of the clocks of a majority of the nodes' hosts."
     );
 }

@@ -98,6 +98,6 @@ pub(super) fn describe_metrics() {
     );
     metrics::describe_counter!(
         CONFLICTS_METRIC,
-        "Requests to which this node returned 409 or 412."
+        "Requests that this node refused with the HTTP status 409 (Conflict) or 412 (Precondition Failed)."
     );
 }

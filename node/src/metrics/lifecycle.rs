@@ -28,14 +28,17 @@ pub(crate) fn count_sweep_results(swept: &Swept) {
 }
 
 pub(super) fn describe_metrics() {
-    metrics::describe_counter!(EXPIRATIONS_METRIC, "Leases that expired.");
+    metrics::describe_counter!(
+        EXPIRATIONS_METRIC,
+        "Claims that ended because their lease expired."
+    );
     metrics::describe_counter!(
         RECLAIMS_METRIC,
-        "Released blocks that were freed, by the end of their grace period or by an operator."
+        "Released blocks that became free, because their grace period ended or an operator reclaimed them."
     );
     metrics::describe_counter!(
         REACQUIRED_BLOCKS_METRIC,
-        "Released blocks that were returned to their previous holder."
+        "Released blocks that their previous holder got back by claiming again."
     );
     // Register the counters, so that they are exported as zero.
     metrics::counter!(EXPIRATIONS_METRIC).increment(0);

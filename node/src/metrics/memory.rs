@@ -18,7 +18,7 @@ const RESPONSES_REFUSED_METRIC: &str = "ipam_memory_responses_refused_total";
 pub(super) fn describe_metrics() {
     describe_gauge!(
         MEMORY_LIMIT_METRIC,
-        "This node's memory limit: the smallest of its cgroup's, its resource limits, physical memory and --memory-limit."
+        "This node's memory limit. It is the smallest of the cgroup's limit, the process's resource limits, the host's physical memory and --memory-limit."
     );
     describe_gauge!(
         RESIDENT_MEMORY_METRIC,
@@ -26,19 +26,19 @@ pub(super) fn describe_metrics() {
     );
     describe_gauge!(
         STATE_MEMORY_METRIC,
-        "Memory used by the state, as counted for the memory alarm."
+        "Memory used by claims, pools and the other objects of the state. The memory alarm is raised when this value reaches `ipam_memory_state_limit_bytes`."
     );
     describe_gauge!(
         STATE_MEMORY_LIMIT_METRIC,
-        "State size at which the memory alarm is raised; set by the voter with the least memory."
+        "Size of the state at which the cluster raises the memory alarm and refuses new objects. It depends on the voter with the least memory."
     );
     describe_gauge!(
         MEMORY_UTILIZATION_METRIC,
-        "State size divided by its limit. The memory alarm is raised at 1."
+        "Memory used by the state, divided by its limit. At 1, the cluster raises the memory alarm and refuses new objects."
     );
     describe_gauge!(
         HISTORY_MEMORY_METRIC,
-        "Memory used by events, ended allocations and replaced values."
+        "Memory used by the history: events, allocations that have ended, and the earlier values of edited objects."
     );
     describe_gauge!(
         MEMORY_ALARM_METRIC,
@@ -46,7 +46,7 @@ pub(super) fn describe_metrics() {
     );
     describe_gauge!(
         HISTORY_TRIMMED_METRIC,
-        "1 while history is trimmed below its configured size for lack of memory."
+        "1 while the cluster keeps less history than configured, because it is short of memory."
     );
     describe_gauge!(
         RESPONSE_MEMORY_METRIC,
@@ -54,15 +54,15 @@ pub(super) fn describe_metrics() {
     );
     describe_gauge!(
         RESPONSE_MEMORY_LIMIT_METRIC,
-        "Size of the response budget. One tenant's reads get at most 3/8 of it."
+        "Maximum memory that this node uses for responses that are being built or sent (the response budget). One tenant's reads may use at most 3/8 of it."
     );
     describe_gauge!(
         RESPONSES_WAITING_METRIC,
-        "Requests and streams that wait for the response budget."
+        "Requests and streams that are waiting because the memory that this node reserves for responses is in use."
     );
     describe_counter!(
         RESPONSES_REFUSED_METRIC,
-        "Requests refused with too_busy because the response budget had no room."
+        "Requests refused with 429 too_busy because the memory that this node reserves for responses was in use."
     );
 }
 

@@ -20,7 +20,7 @@ pub(super) fn describe_metrics() {
         ),
         (
             "ipam_raft_clock_apart_seconds",
-            "Offset between this host's clock and the cluster's time.",
+            "How far this host's clock is ahead of the clocks of the majority of the nodes. Negative if it is behind, and NaN without recent contact with a majority.",
         ),
         (
             "ipam_raft_is_leader",
@@ -32,7 +32,7 @@ pub(super) fn describe_metrics() {
         ),
         (
             "ipam_raft_peer_lag",
-            "How many entries each member is behind the leader.",
+            "Number of Raft log entries by which the member in the label `peer` is behind the leader. Reported by the leader.",
         ),
         ("ipam_raft_term", "The current Raft term."),
         (
@@ -43,7 +43,10 @@ pub(super) fn describe_metrics() {
         metrics::describe_gauge!(name, help);
     }
     for (name, help) in [
-        ("ipam_raft_batch_commands", "Commands per log entry."),
+        (
+            "ipam_raft_batch_commands",
+            "Number of commands, such as claims and releases, that the leader combines into one Raft log entry.",
+        ),
         (
             "ipam_raft_checkpoint_seconds",
             "Time to write a checkpoint of the state.",
@@ -52,10 +55,13 @@ pub(super) fn describe_metrics() {
             "ipam_raft_commit_latency_seconds",
             "Time from proposing a log entry to its commit.",
         ),
-        ("ipam_raft_fsync_seconds", "Time to sync the log to disk."),
+        (
+            "ipam_raft_fsync_seconds",
+            "Time to sync the Raft log to disk.",
+        ),
         (
             STATE_LOCK_TIME_METRIC,
-            "Time for which the state lock was held to read or to apply entries, or was waited for to apply them.",
+            "Time spent on the lock that protects this node's state. The label `use` is `read_held` (a read holds the lock), `apply_held` (a write holds it) or `apply_waited` (a write waits for it).",
         ),
         (
             "ipam_raft_snapshot_seconds",

@@ -38,42 +38,42 @@ type PoolGaugeDefinition = (&'static str, &'static str, fn(&PoolGauges) -> Optio
 const POOL_GAUGE_DEFINITIONS: &[PoolGaugeDefinition] = &[
     (
         "ipam_total_blocks",
-        "Capacity of the pool in blocks of its default length, allocated or free.",
+        "Number of blocks of the pool's default prefix length that fit in the pool, whether allocated or free.",
         |pool| pool.total_blocks,
     ),
     (
         "ipam_available_blocks",
-        "Blocks of the pool's default length that can still be claimed.",
+        "Number of blocks of the pool's default prefix length that can still be claimed.",
         |pool| pool.available_blocks,
     ),
     (
         "ipam_allocated_blocks",
-        "Blocks of any length allocated to claims and child pools.",
+        "Number of blocks, of any size, that the pool has allocated to claims and child pools.",
         |pool| Some(pool.allocated_blocks),
     ),
     (
         "ipam_released_blocks",
-        "Released blocks that are in their grace period.",
+        "Number of the pool's blocks that were released, but are not free yet because they are in their grace period.",
         |pool| Some(pool.released_blocks),
     ),
     (
         "ipam_largest_free_prefix_length",
-        "Prefix length of the largest free block; absent if nothing is free.",
+        "Prefix length of the pool's largest free block. Absent if the pool has no free address.",
         |pool| pool.largest_free_prefix_length.map(f64::from),
     ),
     (
         "ipam_fragmentation_ratio",
-        "1 - largest free block / free space.",
+        "How scattered the pool's free addresses are: 1 - (size of the largest free block / all free addresses). 0 means that they form a single block.",
         |pool| Some(pool.fragmentation),
     ),
     (
         "ipam_utilization_ratio",
-        "(allocated + released) / (total - reserved), 0 to 1.",
+        "Share of the pool's unreserved addresses that are allocated or in their grace period, from 0 to 1. Unlike fullness, it counts every child pool as allocated.",
         |pool| Some(pool.utilization),
     ),
     (
         "ipam_fullness_ratio",
-        "How close the pool is to refusing claims, 0 to 1; absent if it cannot run out.",
+        "How full the pool is, from 0 to 1, where 1 means that no block is left for a new claim. Absent for a pool that claims cannot exhaust, such as one that only contains child pools.",
         |pool| pool.fullness,
     ),
     (
@@ -118,7 +118,7 @@ fn write_scrape_metrics(
         out.begin_metric(
             "ipam_log_lines_dropped_total",
             "counter",
-            "Log lines dropped because stderr is read too slowly.",
+            "Log lines that this node dropped because the program that reads its stderr was too slow.",
         );
         #[expect(clippy::cast_precision_loss, reason = "samples are floats")]
         out.write_sample("ipam_log_lines_dropped_total", &[], dropped as f64);
@@ -128,12 +128,12 @@ fn write_scrape_metrics(
         ("ipam_watches", "Open watches on this node.", watches as f64),
         (
             "ipam_watch_lag_revisions",
-            "Revisions by which the slowest watch on this node is behind.",
+            "Number of revisions by which the slowest watch client of this node is behind the node's current revision.",
             watch_lag as f64,
         ),
         (
             "ipam_pod_address_conflicts",
-            "Addresses of running pods that ipamd cannot hold for them, as their hosts report.",
+            "Addresses that running pods use but that ipamd cannot allocate to them, for example because another claim has the address. The pods' hosts report these conflicts.",
             conflicts as f64,
         ),
     ] {

@@ -54,26 +54,26 @@ pub(super) fn describe_metrics() {
     let describe = |name, help| metrics::describe_histogram!(name, Unit::Seconds, help);
     describe(
         QUEUE_WAIT_METRIC,
-        "Time that a command waits in this node's queue before it is proposed or forwarded to the leader.",
+        "Time that a write waits in this node's queue, before the node proposes it to Raft (as the leader) or forwards it to the leader.",
     );
     describe(
         FORWARD_ROUND_TRIP_METRIC,
-        "Round-trip time of forwarding commands to the leader.",
+        "Time from when this node forwards writes to the leader until the leader replies.",
     );
     describe(
         FORWARDED_HANDLING_METRIC,
-        "Time that this leader takes to complete all commands in a forwarded message.",
+        "Time that this node, as the leader, takes to complete a group of writes that another node has forwarded to it.",
     );
     describe(
         FORWARD_APPLY_WAIT_METRIC,
-        "Time from the leader's reply to a forwarded command until this node has applied that command.",
+        "For a write that this node forwarded to the leader, the time from the leader's reply until this node has applied the write to its own state.",
     );
     describe(
         REPLICATION_DURATION_METRIC,
-        "Round-trip time of sending log entries to a follower.",
+        "Time from when the leader sends log entries to the Raft follower in the label `peer` until that follower replies.",
     );
     describe(
         APPEND_DURATION_METRIC,
-        "Time from receiving the leader's entries until they are in this node's log.",
+        "Time that this node, as a Raft follower, takes to append entries from the leader to its log.",
     );
 }

@@ -35,11 +35,11 @@ pub(super) fn describe_metrics() {
     metrics::describe_gauge!(
         CERTIFICATE_EXPIRY_METRIC,
         Unit::Seconds,
-        "Earliest expiry in a port's certificate chain, as a Unix timestamp."
+        "When the first certificate in this node's TLS certificate chain expires, as a Unix timestamp. The label `port` says which listener uses the chain."
     );
     metrics::describe_gauge!(
         TLS_RELOAD_FAILED_METRIC,
-        "1 while the certificate files of a port are refused and the previous ones stay in use, else 0."
+        "1 while this node has rejected new TLS certificate files and still uses the previous certificate, else 0. The label `port` says which listener is affected."
     );
     metrics::describe_counter!(
         PLAINTEXT_CONNECTIONS_METRIC,

@@ -190,40 +190,55 @@ fn limits_page_matches_the_constants() {
     for (what, value) in [
         ("Bytes of a name", name::NAME_BYTES_MAX),
         ("Bytes of an owner", name::OWNER_BYTES_MAX),
-        ("Labels of an object, and annotations", name::LABELS_MAX),
+        (
+            "Labels of an object, and annotations of an object",
+            name::LABELS_MAX,
+        ),
         ("Bytes of a label's key", name::LABEL_KEY_BYTES_MAX),
         ("Bytes of a label's value", name::LABEL_VALUE_BYTES_MAX),
         ("Bytes of a description", name::DESCRIPTION_BYTES_MAX),
-        ("Priority of a pool", usize::from(command::PRIORITY_MAX)),
         (
-            "Tenants that a pool is shared with by name",
+            "Value of a pool's `priority`",
+            usize::from(command::PRIORITY_MAX),
+        ),
+        (
+            "Tenants listed in a pool's `sharedWith`",
             command::Sharing::TENANTS_MAX,
         ),
         ("Routes of a pool", network_config::ROUTES_MAX),
         (
-            "Nameservers, search domains and resolver options, each",
+            "Name servers, search domains or resolver options of a pool",
             network_config::DNS_ENTRIES_MAX,
         ),
-        ("Parameters of a pool", network_config::PARAMETERS_MAX),
-        ("Bytes of a domain", network_config::DOMAIN_BYTES_MAX),
         (
-            "Bytes of a resolver option",
+            "Entries in a pool's `parameters`",
+            network_config::PARAMETERS_MAX,
+        ),
+        ("Bytes of a DNS domain", network_config::DOMAIN_BYTES_MAX),
+        (
+            "Bytes of a DNS resolver option",
             network_config::DNS_OPTION_BYTES_MAX,
         ),
         ("Operations in a batch", command::BATCH_OPERATIONS_MAX),
         (
-            "Blocks that one release gives back",
+            "Blocks that one request releases",
             owners::RELEASE_BLOCKS_MAX as usize,
         ),
         (
             "Live owners or claims in one `reconcile`",
             reconcile::LIVE_MAX,
         ),
-        ("Scopes of a tenant", reconcile::TENANT_SCOPES_MAX),
-        ("Suspects of a tenant", reconcile::TENANT_SUSPECTS_MAX),
+        (
+            "Reconcile scopes that ipamd remembers for one tenant",
+            reconcile::TENANT_SCOPES_MAX,
+        ),
+        (
+            "Suspects (owners missing from a reconcile) of one tenant",
+            reconcile::TENANT_SUSPECTS_MAX,
+        ),
         ("Requests in progress", limits.requests_in_flight_max),
-        ("Connections", limits.connections_max),
-        ("Watches", limits.watches_max),
+        ("Open connections to a node", limits.connections_max),
+        ("Open watches on a node", limits.watches_max),
     ] {
         let row = format!("| {what} | {}", format_with_commas(value));
         let found = page.lines().any(|line| {

@@ -22,13 +22,13 @@ const UNINDEXED_FILTERS: [&str; 7] = [
 type Exception = (&'static str, fn(&Case) -> bool);
 
 const EXCEPTIONS: [Exception; 7] = [
-    ("A Kubernetes list", |case| {
+    ("A list through the Kubernetes API", |case| {
         case.tenant == Some(LARGE_TENANT) && case.operation == KUBERNETES_LIST
     }),
-    ("Other filters of a list", |case| {
+    ("A list without an indexed filter", |case| {
         case.tenant == Some(LARGE_TENANT) && UNINDEXED_FILTERS.contains(&case.parameter)
     }),
-    ("A search", |case| {
+    ("A text search", |case| {
         case.operation.starts_with("object_search")
             && (case.tenant.is_none_or(|tenant| tenant == LARGE_TENANT)
                 || case.parameter == "history")
@@ -37,11 +37,11 @@ const EXCEPTIONS: [Exception; 7] = [
         (case.operation.ends_with("_list_all") || case.operation == "tenant_list")
             && !case.parameter.is_empty()
     }),
-    ("A filter of the audit log", |case| {
+    ("A filtered list of the audit log", |case| {
         case.operation == "change_list" && !case.parameter.is_empty()
     }),
     ("`/metrics`", |case| case.operation == "metrics_show"),
-    ("New next hops or name servers of a pool", |case| {
+    ("An edit of a pool's next hops or name servers", |case| {
         case.operation == "pool_edit" && ["routes.gw", "dns"].contains(&case.parameter)
     }),
 ];

@@ -29,17 +29,17 @@ type Gauge = (&'static str, &'static str, fn(&OutputStatus) -> u64);
 const GAUGES: [Gauge; 3] = [
     (
         "ipam_publish_held_subnets",
-        "Subnets or addresses that stay as they are served because of an error.",
+        "Subnets or addresses that the publisher cannot update because of an error. The DNS or DHCP server keeps their last published data.",
         |it| it.held_subnets,
     ),
     (
         "ipam_publish_last_success_timestamp_seconds",
-        "When the files last agreed with ipamd, apart from held subnets; 0 if they have not since the start.",
+        "When the output's files last matched ipamd, ignoring subnets that cannot be updated, as a Unix timestamp. 0 if they have not matched since the publisher started.",
         |it| it.last_success_seconds,
     ),
     (
         "ipam_publish_warnings",
-        "Warnings that are neither corrected nor accepted.",
+        "Warnings of the publisher whose cause remains, and that nobody has accepted with --accept.",
         |it| it.warnings,
     ),
 ];

@@ -24,19 +24,19 @@ pub(super) const CATALOG: MetricCatalog = MetricCatalog {
             UP,
             "1 if the controller can use the Kubernetes API, ipamd and its pools, else 0.",
         ),
-        (RECORDED, "Addresses that ipamd holds for their Services."),
+        (RECORDED, "Service addresses for which ipamd has a claim."),
         (
             CONFLICTS,
-            "Services with an address that ipamd cannot hold for them, and other users of this controller's name.",
+            "Services that use an address that ipamd cannot allocate to them, for example because another claim has it. Also counts other clusters, controllers or hosts that use this controller's name.",
         ),
         (WAITING, "Services without an address."),
         (
             PENDING_CHANGES,
-            "In record-only mode, Services whose addresses would change at the switch-over.",
+            "While the controller only records addresses, the Services whose addresses it would change once it starts to assign them.",
         ),
         (
             MISSING_RESTRICTIONS,
-            "Limits in the `serviceAllocation` of MetalLB's pools that `loadBalancers.namespaces` lacks.",
+            "MetalLB pools that `serviceAllocation` restricts to some Services, but whose ipamd pool has no entry in the Helm value `loadBalancers.namespaces`.",
         ),
     ],
     labeled_gauges: &[(REFUSED, "Services whose request is refused, by reason.")],
@@ -44,7 +44,7 @@ pub(super) const CATALOG: MetricCatalog = MetricCatalog {
         (ASSIGNMENTS, "Changes of a Service's addresses."),
         (
             FOREIGN_CHANGES,
-            "Times that another allocator has written or erased a Service's addresses, except in record-only mode.",
+            "Times that another allocator, such as MetalLB's, has written or erased a Service's addresses. Not counted while the controller only records addresses.",
         ),
         (RELEASES, "Addresses that were released."),
     ],

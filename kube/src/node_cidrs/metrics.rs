@@ -20,10 +20,10 @@ pub(super) const CATALOG: MetricCatalog = MetricCatalog {
             UP,
             "1 if the controller can use the Kubernetes API, ipamd and its pools, else 0.",
         ),
-        (RECORDED, "Pod CIDRs that ipamd holds for their Nodes."),
+        (RECORDED, "Pod CIDRs of Nodes for which ipamd has a claim."),
         (
             CONFLICTS,
-            "Pod CIDRs that ipamd cannot hold for their Nodes, and other clusters with this cluster's name.",
+            "Pod CIDRs that Nodes use but that ipamd cannot allocate to them, for example because another claim overlaps. Also counts other Kubernetes clusters that use this cluster's name.",
         ),
         (WAITING, "Nodes without a pod CIDR."),
         (

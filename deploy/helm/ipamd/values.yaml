@@ -1,4 +1,4 @@
-# See docs/guides/kubernetes.md. Objects have fixed names, so a namespace holds one release.
+# See docs/guides/kubernetes.md and docs/reference/chart.md. Objects have fixed names, so a namespace holds one release.
 
 image:
   repository: ipamd

@@ -14,6 +14,6 @@ configMapGenerator:
       - IPAMD_DATA_DIR=/data
       - IPAMD_LISTEN=0.0.0.0:7400
       - IPAMD_PEER_LISTEN=0.0.0.0:7401
-      # The pods that form a new cluster. Stays as it is when you scale the set: see docs/guides/install.md.
+      # The pods that form a new cluster. Stays as it is when you scale the set: see docs/guides/kustomize.md.
       - IPAMD_REPLICAS=3
       - IPAMD_LOG_FORMAT=json

@@ -1,4 +1,4 @@
-# Asks the hosts for their addresses, and releases those of deleted or reinstalled Nodes. See docs/guides/kubernetes.md.
+# Asks the hosts for their addresses, and releases those of deleted or reinstalled Nodes. See docs/guides/removed-hosts.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

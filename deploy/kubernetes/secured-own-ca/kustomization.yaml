@@ -1,4 +1,4 @@
-# TLS on both ports and access control. Expects two secrets, which ../secured and docs/guides/install.md make:
+# TLS on both ports and access control. Expects two secrets, which ../secured and docs/guides/kustomize.md make:
 # `ipamd-tls` with tls.crt, tls.key and ca.crt, and `ipamd-first-token` with the first administrator's token.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

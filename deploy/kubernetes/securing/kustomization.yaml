@@ -1,4 +1,4 @@
-# The step between ../try and ../secured-own-ca: nodes accept both TLS and plaintext. See docs/guides/install.md.
+# The step between ../try and ../secured-own-ca: nodes accept both TLS and plaintext. See docs/guides/kustomize.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: ipam

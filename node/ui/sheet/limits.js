@@ -1,4 +1,4 @@
-// The limits of one import in the browser. docs/guides/console.md lists them.
+// The limits of one import in the browser. docs/reference/console.md lists them.
 
 import { count } from "../lib/format.js";
 

@@ -93,10 +93,10 @@ class Chart:
         before = [on(node, listing) for node in NODES]
         refused("Pod Security level restricted", *helm_upgrade("secondaryNetworks.enabled=true"))
         run("kubectl", "label", "namespace", "ipam", "--overwrite", "pod-security.kubernetes.io/enforce=privileged")
-        self._follow("docs/guides/kubernetes.md", "Secondary networks", 1)
+        self._follow("docs/guides/secondary-networks.md", "Secondary networks", 1)
         kubectl("rollout", "status", "daemonset/ipamd-agent", f"--timeout={PATIENCE}s")
         expect([on(node, listing) for node in NODES], before, "the hosts' networks")
-        network = run(CHECKOUT / ".ci/commands", "docs/guides/kubernetes.md", "Secondary networks", "json")
+        network = run(CHECKOUT / ".ci/commands", "docs/guides/secondary-networks.md", "Secondary networks", "json")
         # As Multus calls it.
         call = "CNI_CONTAINERID=c1 CNI_NETNS=/run/netns/c1 CNI_IFNAME=net1 CNI_PATH=/opt/cni/bin /opt/cni/bin/macvlan"
         added = [on(node, f"ip netns add c1; CNI_COMMAND=ADD {call}", network) for node in ("node-1", "node-2")]

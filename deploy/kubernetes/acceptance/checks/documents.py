@@ -31,7 +31,7 @@ class Documents:
     def open(self):
         """A cluster for a look"""
         images.load_ipamd(self._programs, "ipamd:latest")
-        self._follow("docs/guides/install.md", "Kubernetes", 1)
+        self._follow("docs/guides/kustomize.md", "Kubernetes", 1)
         self._ipamctl("tenant create acme")
         self._ipamctl("pool create hosts --tenant acme --cidr 10.1.0.0/16")
         self._ipamctl("claim create early --tenant acme --pool hosts")
@@ -52,8 +52,8 @@ class Documents:
     def machines(self):
         """A new set around running pods, and a machine that is gone"""
         (self._reader.folder / "kustomization.yaml").write_text(SETTINGS)
-        self._follow("docs/guides/install.md", "Larger volumes", 1, NO_EXPANSION)
-        self._follow("docs/guides/install.md", "A failed host", 1, 'kubectl() { command kubectl "${@/NODE/node-3}"; }')
+        self._follow("docs/guides/kustomize.md", "Larger volumes", 1, NO_EXPANSION)
+        self._follow("docs/guides/kustomize.md", "A failed host", 1, 'kubectl() { command kubectl "${@/NODE/node-3}"; }')
         self._reader.run("kubectl taint nodes node-3 node.kubernetes.io/out-of-service-")
         self._reader.run("sleep 5; kubectl -n ipam rollout status statefulset/ipamd --timeout 5m")
         self._expect_claims(["early"])
@@ -63,10 +63,10 @@ class Documents:
         define_foreign_kinds()
         # No cert-manager runs here, and an open cluster takes these manifests only by way of `securing`.
         dry = 'kubectl() { case $* in *"apply -k"*) command kubectl "$@" --dry-run=server ;; *exec*) ;; *) command kubectl "$@" ;; esac; }'
-        self._follow("docs/guides/install.md", "Kubernetes", 2, dry)
-        self._follow("docs/guides/install.md", "Kubernetes", 3, dry)
-        self._follow("docs/guides/install.md", "Securing an open cluster", 1)
+        self._follow("docs/guides/kustomize.md", "Kubernetes", 2, dry)
+        self._follow("docs/guides/kustomize.md", "Kubernetes", 3, dry)
+        self._follow("docs/guides/kustomize.md", "Securing an open cluster", 1)
         self._expect_claims(["early"])
-        self._follow("docs/guides/install.md", "Kubernetes", 4)
+        self._follow("docs/guides/kustomize.md", "Kubernetes", 4)
         self._follow("docs/guides/backup-kubernetes.md", "Nightly backups", 3)
         nightly_backup("secured")

@@ -255,8 +255,8 @@ class LoadBalancers:
         east.wait_for_refusal("refused", "InvalidRequest", "is not in the requested pool", "192.0.2.2")
         east.restart_controller(*FLAGS, "--record-only")
         follow = self._context.reader.follow
-        follow("docs/guides/load-balancers.md", "Switch back", 3)
-        remaining = follow("docs/guides/load-balancers.md", "Switch back", 4).rpartition("requests.jq\n")[2]
+        follow("docs/guides/load-balancers-switch.md", "Switch back", 3)
+        remaining = follow("docs/guides/load-balancers-switch.md", "Switch back", 4).rpartition("requests.jq\n")[2]
         by_hand = [
             '# default/refused was refused the pool "lb". Remove that request',
             '# default/unknown asks for the pool "small", but no IPAddressPool has that name',
@@ -274,7 +274,7 @@ class LoadBalancers:
 
         finalizers = ["service.kubernetes.io/load-balancer-cleanup", "example.org/other"]
         east.set_finalizers("plain", finalizers)
-        follow("docs/guides/load-balancers.md", "Other announcers", 1)
+        follow("docs/guides/load-balancers-switch.md", "Other announcers", 1)
         expect(east.get("plain")["metadata"]["finalizers"], finalizers[1:], "the finalizers")
         east.set_finalizers("plain", [])
 

@@ -27,7 +27,7 @@ class RunningCluster:
         wait("it is recorded", lambda: "recorded: 1, conflicts: 0" in logs("ipamd-load-balancers"), PATIENCE, 1)
 
     def _switch_over(self, ipamctl: str = "") -> None:
-        self._follow("docs/guides/load-balancers.md", "Switch over", 1, f"{ipamctl}\n{WITHOUT_WEST}")
+        self._follow("docs/guides/load-balancers-switch.md", "Switch over", 1, f"{ipamctl}\n{WITHOUT_WEST}")
         self._east.create("ipam/new", selector={"app": "web"})
         for name, address in {"ipam/old": "192.0.2.128", "ipam/new": "192.0.2.129"}.items():
             self._east.wait_for(name, address)
@@ -53,9 +53,9 @@ class LoadBalancersOutside(RunningCluster):
         shown = self._follow("docs/guides/load-balancers.md", "Install the controller", 2)
         expect("cluster west-lb: has not reported" in shown, True, shown)
         self._switch_over()
-        self._follow("docs/guides/load-balancers.md", "Add or remove a cluster", 1)
-        self._follow("docs/guides/load-balancers.md", "Add or remove a cluster", 2)
-        self._follow("docs/guides/load-balancers.md", "Change the plan", 1)
+        self._follow("docs/guides/load-balancers-maintenance.md", "Add or remove a cluster", 1)
+        self._follow("docs/guides/load-balancers-maintenance.md", "Add or remove a cluster", 2)
+        self._follow("docs/guides/load-balancers-maintenance.md", "Change the plan", 1)
 
     def restoring(self) -> None:
         """The guide recovers a Service that the backup lacks"""
@@ -63,13 +63,13 @@ class LoadBalancersOutside(RunningCluster):
         self._east.create("late")
         self._east.wait_for("late", "192.0.2.64")
         self._ipamd.replace(backup)
-        self._follow("docs/guides/load-balancers.md", "After a restore", 1)
+        self._follow("docs/guides/load-balancers-maintenance.md", "After a restore", 1)
 
         def status() -> str:
-            return self._follow("docs/guides/load-balancers.md", "After a restore", 2)
+            return self._follow("docs/guides/load-balancers-maintenance.md", "After a restore", 2)
 
         wait("the cluster reports", lambda: "4 recovered, 0 conflicts" in status(), PATIENCE, 2)
-        self._follow("docs/guides/load-balancers.md", "After a restore", 3)
+        self._follow("docs/guides/load-balancers-maintenance.md", "After a restore", 3)
         self._east.create("later")
         self._east.wait_for("later", "192.0.2.65")
         self._ipamd.wait_for_status("Recovery:  active")
@@ -81,7 +81,7 @@ class LoadBalancersOutside(RunningCluster):
         self._ipamd.replace(*self._ipamd.back_up())
         before = self._east.addresses()
         self._east.create("urgent")
-        self._follow("docs/guides/load-balancers.md", "If a cluster does not report", 1)
+        self._follow("docs/guides/load-balancers-maintenance.md", "If a cluster does not report", 1)
         self._ipamd.wait_for_status("cluster east-lb: reported", "cluster west-lb: has not reported")
         self._ipamd.ctl("pool drain spare --end")
         self._east.wait_for("urgent", "192.0.2.32")
@@ -102,8 +102,8 @@ class LoadBalancersOutside(RunningCluster):
     def switching_back(self) -> None:
         """The guide reduces MetalLB's pool to the cluster's addresses and a free range"""
         create_address_pools({"services": {"addresses": ["192.0.2.128/25"]}})
-        self._follow("docs/guides/load-balancers.md", "Switch back", 1)
-        self._follow("docs/guides/load-balancers.md", "Switch back", 2)
+        self._follow("docs/guides/load-balancers-switch.md", "Switch back", 1)
+        self._follow("docs/guides/load-balancers-switch.md", "Switch back", 2)
         listed = run("kubectl", "get", "ipaddresspools", "--all-namespaces", "--output=jsonpath={.items[0].spec.addresses[*]}")
         expected = ["192.0.2.128/32", "192.0.2.129/32", "192.0.2.200/32", "192.0.2.224/28", "2001:db8::1:e000/116"]
         expect(sorted(listed.split()), expected, "the addresses of the IPAddressPool")

@@ -51,7 +51,7 @@ class PodNetwork:
         started = time.monotonic()
         # Small blocks, so that a few pods need several.
         small = 'helm() { command helm "$@" --set podNetwork.blockLength=29; }'
-        self._follow("docs/guides/kubernetes.md", "The pod network", 1, small)
+        self._follow("docs/guides/pod-network.md", "The pod network", 1, small)
         seconds = time.monotonic() - started
 
         self._ipamd = endpoint(NODES["node-1"])
@@ -142,7 +142,7 @@ class PodNetwork:
         run("cluster", "power-off", "node-3")
         run("kubectl", "wait", "node/node-3", "--for=condition=Ready=Unknown", TIMEOUT)
         expect(self._blocks("node-3"), lost, "the blocks of a NotReady node")
-        self._follow("docs/guides/kubernetes.md", "Deleted nodes", 1)
+        self._follow("docs/guides/removed-hosts.md", "Deleted nodes", 1)
         wait("its blocks return", lambda: not self._blocks("node-3"), PATIENCE, pause=1)
         wait("its routes go", lambda: NODES["node-3"] not in _routes("node-1"), PATIENCE, pause=1)
         wait("its pods go", lambda: "node-3" not in kubectl("get", "pods", "-o", "wide"), PATIENCE, pause=1)

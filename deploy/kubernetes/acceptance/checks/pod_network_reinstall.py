@@ -80,7 +80,7 @@ class SecondaryNetworks(Reinstallation):
         spec = {"range": "10.1.0.0/24", "allocations": {"1": {"id": "imported", "podref": "default/old", "ifname": "net1"}}}
         export = {"kind": "IPPool", "metadata": {"name": "10.1.0.0-24"}, "spec": spec}
         (self._context.reader.folder / "ippool.json").write_text(json.dumps(export))
-        self._context.reader.follow("docs/guides/kubernetes.md", "Secondary networks", 2)
+        self._context.reader.follow("docs/guides/secondary-networks.md", "Secondary networks", 2)
         self._used.append("10.1.0.1/24")
 
     def _attach(self, node: str, name: str) -> None:

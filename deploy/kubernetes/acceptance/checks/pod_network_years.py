@@ -122,7 +122,7 @@ class Growth(Installation):
         hint = "has no free /28 for this host. Grow it"
         wait("the error says how to grow", lambda: hint in kubectl("describe", "pod", "waiting-1"), PATIENCE, 1)
 
-        self._follow("docs/guides/kubernetes.md", "Grow the range", 1, _with_cidr("10.244.1.0/24"))
+        self._follow("docs/guides/pod-network.md", "Grow the range", 1, _with_cidr("10.244.1.0/24"))
         kubectl("wait", "pod", *waiting, "--for=condition=Ready", TIMEOUT)
         ipamctl("--tenant=default", "owner", "release", "filler", "--yes")
         subnets = {"10.244.1.0/24"}
@@ -260,7 +260,7 @@ class DualStack(Installation):
         self._install(*WIDE_RANGE)
         start_pods({"ipv4-only": "node-1"})
         refused("contains fd00:99::1", *helm_upgrade("podNetwork.cidr6=fd00:99::/64"))
-        self._follow("docs/guides/kubernetes.md", "IPv6", 1)
+        self._follow("docs/guides/pod-network.md", "IPv6", 1)
         start_pods(WEB)
         expect([len(pod_ips(name)) for name in ("ipv4-only", *WEB)], [1, 2, 2, 2], "addresses of each pod")
         self._check_traffic()
@@ -360,7 +360,7 @@ class Renewal(Installation):
         run("cluster", "power-off", "node-3")
         run("cluster", "power-on", "node-4")
         wait("the new host has joined", lambda: "10.99.0.14" in run("kubectl", "get", "nodes", "--output=wide"), PATIENCE, 1)
-        self._follow("docs/guides/kubernetes.md", "Replace a lost host", 1)
+        self._follow("docs/guides/pod-network.md", "Replace a lost host", 1)
         run("cluster", "power-off", "node-1")
         start_pods({"on-new-host": "node-4"})
         check_ring("web-2", "on-new-host")

@@ -56,7 +56,7 @@ class Rendered:
     def _apply_as_documented(self, values: str) -> None:
         (self._context.reader.folder / "values.yaml").write_text(f"image: {{repository: {REPOSITORY}}}")
         helm = f"helm() {{ command helm \"$@\" --set '{values}'; }}"
-        self._follow("docs/guides/kubernetes.md", "Argo CD and kubectl apply", 1, helm)
+        self._follow("docs/guides/gitops.md", "Argo CD and kubectl apply", 1, helm)
 
 
 class RenderedPodNetwork(Rendered):

@@ -1,5 +1,5 @@
-//! Finds what an operator may expect of a successful ADD, but does not get. None of these warnings fails the call, because
-//! pods that start today must keep starting.
+//! Builds warnings about things that an operator may expect from a successful ADD but does not get, such as a pool's
+//! MTU. No warning fails the call, because pods that already start with such a configuration must keep starting.
 
 use api::network_config::Route;
 use api::views::Claim;
@@ -36,8 +36,8 @@ pub(crate) fn unapplied_mtu_warnings<'a>(
     of_pools.chain(of_routes).collect()
 }
 
-/// Warns of a `KubeVirt` guest on a secondary network. On the primary interface, `KubeVirt` either masquerades the guest or
-/// by default refuses to migrate it.
+/// Returns a warning against live migration if the pod runs a `KubeVirt` guest on a secondary network. The primary
+/// interface needs no warning: there, `KubeVirt` either masquerades the guest or by default refuses to migrate it.
 pub(crate) fn kubevirt_warning(pod: Option<&str>, interface: &str) -> Option<String> {
     let pod = pod.filter(|pod| pod.starts_with(KUBEVIRT_POD_PREFIX))?;
     (interface != PRIMARY_INTERFACE).then(|| {

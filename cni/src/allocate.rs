@@ -28,9 +28,9 @@ use crate::state::ClaimRecord;
 #[derive(Debug)]
 pub(crate) struct AllocatedAddress {
     pub(crate) claim: Claim,
-    /// This call created the claim.
+    /// Whether this CNI call created the claim.
     pub(crate) is_new: bool,
-    /// Unknown if the claim is from an earlier configuration.
+    /// The pool or range that the address came from. `None` if the claim was made under an earlier configuration.
     pub(crate) origin: Option<AddressOrigin>,
 }
 
@@ -149,7 +149,7 @@ pub(crate) async fn allocate_addresses(
     }
 }
 
-/// The pool does not contain the addresses that the claim asks for.
+/// Whether ipamd refused a claim because the pool does not contain the addresses that the claim asks for.
 fn is_outside_pool_error(problem: &Problem) -> bool {
     use ProblemCode::{FamilyMismatch, InvalidField, NoPoolMatches};
     matches!(
@@ -158,7 +158,8 @@ fn is_outside_pool_error(problem: &Problem) -> bool {
     )
 }
 
-/// The pool cannot serve the claim, but another pool of the range set may.
+/// Whether ipamd refused a claim because its pool is missing, full or otherwise unable to serve it. Another pool of the
+/// range set may still succeed.
 fn is_pool_unavailable_error(problem: &Problem) -> bool {
     matches!(
         problem.known_code(),
@@ -176,12 +177,12 @@ fn is_pool_unavailable_error(problem: &Problem) -> bool {
 pub(crate) async fn release_created_claims(host: &HostNetworkContext, claims: &[AllocatedAddress]) {
     let new = claims.iter().filter(|one| one.is_new);
     let new: Vec<ClaimRecord> = new.map(|one| claim_record(&one.claim)).collect();
-    // If this fails, the agent releases them.
+    // Ignore a failure: the agent later releases the claims as orphans.
     drop(host.release_claims(&new.iter().collect::<Vec<_>>()).await);
 }
 
-/// The pools that keep an address for a sticky pod. Fails while an earlier container of the pod still holds one: the new
-/// container would get another address, and keep it.
+/// Returns the pools that keep a released address for a sticky pod. Fails while an earlier container of the pod still
+/// holds an address, because the new container would get a different address and keep it.
 async fn find_sticky_pod_pools(
     host: &HostNetworkContext,
     holder: &[ClaimCreate],
@@ -212,9 +213,11 @@ async fn find_sticky_pod_pools(
     Ok(kept.into_iter().map(|one| one.pool).collect())
 }
 
-/// Handles addresses that the pod must not get: excluded ones, since a claim from a host's blocks or from a named pool
-/// is sent without bounds, and those that the host or other networks use. It then releases the claims, narrows the batch, and
-/// returns true.
+/// Checks whether the claims got an address that the pod must not have. If so, releases the claims, narrows the batch
+/// for a retry, and returns true.
+///
+/// The host or another network may use the address. The address may also be excluded, because a claim from a host's
+/// blocks or from a named pool is first sent without bounds.
 async fn release_and_skip_excluded(
     host: &HostNetworkContext,
     addresses: &AddressConfig,
@@ -271,8 +274,9 @@ async fn release_and_skip_excluded(
     refusals.into_iter().flatten().next().map_or(Ok(true), Err)
 }
 
-/// Whether an interface of the host has the address. A pod may request such an address, since `host-device` moves the interface
-/// into it, but not from the host's blocks.
+/// Whether an interface of the host has the address, which must then be skipped. A pod may still request such an
+/// address explicitly, because `host-device` moves the interface into the pod. That request fails only if the network
+/// allocates from per-host blocks.
 fn is_used_by_host(
     addresses: &AddressConfig,
     slot: &AddressSlot,
@@ -347,8 +351,9 @@ async fn is_used_by_other_network(
     Ok(true)
 }
 
-/// Another block of this host, if only excluded addresses are free in the first. The cluster moves on to the next block when
-/// one is full, so this claims the excluded addresses for a moment.
+/// Finds another block of this host with a usable address, for when only excluded addresses are free in the current
+/// block. ipamd moves on to the next block only when a block is full, so this function claims the excluded addresses
+/// for a moment.
 async fn find_usable_node_block(
     host: &HostNetworkContext,
     addresses: &AddressConfig,
@@ -364,7 +369,7 @@ async fn find_usable_node_block(
     };
     let (mut probes, mut found) = (Vec::new(), None);
     while found.is_none() && probes.len() < PROBE_CLAIMS_MAX {
-        // With the attachment's owner and labels, DEL releases a probe that is left over.
+        // Give the probe claim the attachment's owner and labels, so that DEL releases it if it is left over.
         let probe = ClaimCreate {
             name: holder
                 .name
@@ -417,7 +422,8 @@ fn with_address_origin(
     AllocatedAddress { origin, ..one }
 }
 
-/// This host's slice, if a requested address was refused because it lies in there.
+/// Returns this host's slice (a child pool), if ipamd refused a requested address because the address lies in that
+/// slice.
 fn own_slice_from_problem(host: &HostNetworkContext, problem: &Problem) -> Option<PoolRef> {
     let held = problem.held()?;
     let is_own = held.owner?.as_str() == host.node;
@@ -425,7 +431,7 @@ fn own_slice_from_problem(host: &HostNetworkContext, problem: &Problem) -> Optio
     Some(slice.as_str().into())
 }
 
-/// Sends the batch. A refusal comes with the index of the claim that caused it.
+/// Sends the batch of claims. If ipamd refuses it, the inner error has the index of the refused claim and the problem.
 async fn send_claim_batch(
     host: &HostNetworkContext,
     request: &Batch,
@@ -456,8 +462,8 @@ pub(crate) fn failed_batch_operation(whole: Problem) -> (usize, Problem) {
     found.unwrap_or((0, whole))
 }
 
-/// The claims of an earlier ADD, which the attachment keeps although the request differs. Fails with `otherwise` if a
-/// claim is missing, or if the claims lack a requested address.
+/// Reads the claims of an earlier ADD, which the attachment keeps although this ADD's request differs. Fails with
+/// `otherwise` if a claim is missing, or if the claims lack a requested address.
 pub(crate) async fn fetch_existing_claims(
     host: &HostNetworkContext,
     addresses: &AddressConfig,
@@ -471,7 +477,8 @@ pub(crate) async fn fetch_existing_claims(
         let name = Name::new(name).map_err(|error| CniError::invalid_config(error.to_string()))?;
         let shown = client.claim_show(&host.tenant, &name).await;
         let claim = shown.map_err(|_| otherwise.clone())?.body;
-        // In a closed pool the claim is from the backup, and its address may have changed hands.
+        // Refuse a claim in a closed pool. Such a claim comes from the backup, and its address may have gone to another
+        // holder since.
         let pool = &claim.status.pool;
         let shown = NetworkPoolProvisioner::for_host(host)
             .find_pool(&pool.name)

@@ -52,7 +52,9 @@ pub(crate) async fn no_node_block_error(
     } = *block;
     let full = problem.facts.get("pool").and_then(Value::as_str);
     let full = full.unwrap_or(&parent.name);
-    // After a rename, the refusal has the parent's new name. It still shows that a block was wanted, and not an address.
+    // Find out whether the full pool is one of the host's blocks or their parent. The name is not enough, because after
+    // a rename the refusal has the parent's new name. So also check whether the refusal is about a block's prefix
+    // length.
     let wanted_length = problem.facts.get("prefixLength").and_then(Value::as_u64);
     if full != parent.name && wanted_length != Some(prefix_length.into()) {
         return failure.with_details(format!(
@@ -80,8 +82,8 @@ pub(crate) async fn no_node_block_error(
     failure.with_details(advice.join(" "))
 }
 
-/// The error for a selector that has the host's labels and matches no pool. The runtime should retry, because the pool of
-/// a new rack may be created after its hosts.
+/// Returns the error for a pool selector that includes the host's labels and matches no pool. The error asks the
+/// runtime to retry, because the pool of a new rack may be created after its hosts.
 pub(crate) fn no_pool_for_host_error(selector: &PoolSelector) -> CniError {
     let selector = serde_json::to_string(selector).expect("a selector is JSON");
     let message = format!("no pool matches the selector {selector}, which has this host's labels");

@@ -34,11 +34,11 @@ pub(crate) struct Attachment {
     pub(crate) interface: String,
 }
 
-/// One call, without its configuration.
+/// The environment variables of one CNI call. The network configuration on stdin is parsed separately.
 #[derive(Debug)]
 pub(crate) struct CniCall {
     pub(crate) command: CniCommand,
-    /// Empty for GC, STATUS and VERSION.
+    /// The container and interface that the call is about. Both are empty for GC, STATUS and VERSION.
     pub(crate) attachment: Attachment,
     /// The path of the container's network namespace. It may be empty for DEL.
     pub(crate) namespace: String,

@@ -19,7 +19,8 @@ use crate::range_pools::{
 };
 use crate::shared_space::{SharedSpace, UNSHARED_POOL_LABEL};
 
-/// The remedy for a network whose pools predate its configuration.
+/// The hint in warnings about a network whose pools were created before it had its current `network_name` or
+/// `node_slice_size`.
 pub(crate) const MIGRATE_HINT: &str = "Upgrade ipam-cni on all hosts, then run `ipam-cni migrate`";
 
 /// The source of a claim's address.
@@ -32,7 +33,8 @@ pub(crate) enum ClaimTarget {
 }
 
 impl ClaimTarget {
-    /// A claim from this target for the host `node`, without a name or an owner.
+    /// Builds a claim request that allocates from this target for the host `node`. The request has no name or owner
+    /// yet.
     pub(crate) fn to_claim_request(&self, node: &str) -> ClaimCreate {
         let mut claim = ClaimCreate::default();
         match self {
@@ -52,20 +54,21 @@ impl ClaimTarget {
     }
 }
 
-/// One address of the attachment.
+/// The state of the claim request for one of an attachment's addresses, which changes between retries.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AddressSlot {
-    /// The remaining targets, in the order in which they are tried.
+    /// The pools, blocks or selectors that remain to be tried for this address, in order.
     pub(crate) targets: VecDeque<ClaimTarget>,
-    /// Where the address must lie. The API has no such bounds for a claim from a host's blocks.
+    /// The ranges in which the address must lie: the claim's `within`. Not sent for a claim from a host's blocks, for
+    /// which the API has no such bounds.
     pub(crate) within: Vec<String>,
-    /// The address that was requested.
+    /// The specific address that the pod requested, if any.
     pub(crate) exact: Option<Address>,
     /// The space that the network shares with others, or will share after its migration.
     pub(crate) shared_space: Option<String>,
-    /// The space in which the network allocates now. Set with `shared_space`.
+    /// The space in which the network currently allocates. Meaningful only if `shared_space` is set.
     pub(crate) current_space: String,
-    /// Inclusive ranges that were skipped because other networks use them, with the pool that offered them.
+    /// Inclusive ranges that were skipped because the host or other networks use them, with the pool that offered them.
     pub(crate) skipped: Vec<(PoolRef, Address, Address)>,
 }
 
@@ -86,14 +89,15 @@ pub(crate) struct ClaimBatch<'a> {
     host: &'a HostNetworkContext,
     addresses: &'a AddressConfig,
     pub(crate) slots: Vec<AddressSlot>,
-    /// Requested addresses that a slot's pool has turned out not to contain.
+    /// Pairs of a slot's index and a requested address that the slot's pool has turned out not to contain.
     outside_pool: BTreeSet<(usize, Address)>,
-    /// The pools of the ranges, once they are resolved.
+    /// The root pools of the configured ranges. Empty until `find_or_create_pools` has run.
     roots: Vec<PoolRef>,
 }
 
 impl<'a> ClaimBatch<'a> {
-    /// Assumes that each range has its pool in the network's own space. Sends no request.
+    /// Builds the initial claims without sending any request. For that, it assumes that each range has its pool in the
+    /// network's own space.
     pub(crate) fn new(
         host: &'a HostNetworkContext,
         addresses: &'a AddressConfig,
@@ -167,7 +171,8 @@ impl<'a> ClaimBatch<'a> {
                         pools: &pools,
                         name,
                     };
-                    // The network worked without the notice, so a failure must not block the pod.
+                    // Ignore a failure to publish the notice that this network is not migrated. The network works
+                    // without the notice, so the pod must still start.
                     drop(wanted.publish_unmigrated_notice(subnet.cidr.0).await);
                 }
                 for pool in roots {
@@ -193,7 +198,7 @@ impl<'a> ClaimBatch<'a> {
         !self.roots.contains(pool)
     }
 
-    /// Tries these pools first.
+    /// Moves these pools to the front of each slot's targets, so that they are tried first.
     pub(crate) fn prefer_pools(&mut self, pools: &[PoolRef]) {
         let is_other =
             |one: &ClaimTarget| !matches!(one, ClaimTarget::Pool(pool) if pools.contains(pool));
@@ -202,7 +207,8 @@ impl<'a> ClaimBatch<'a> {
         }
     }
 
-    /// The slot's pool does not contain the address that was requested there: another slot gets it.
+    /// Records that the pool of the slot at `index` does not contain the requested `address`, and gives the address to
+    /// another slot.
     pub(crate) fn reassign_requested_address(
         &mut self,
         index: usize,
@@ -237,8 +243,8 @@ impl<'a> ClaimBatch<'a> {
         }
     }
 
-    /// Gives each requested address to the first slot that it may fit. Pools are not read, since the family of a shared
-    /// pool is hidden from its users.
+    /// Gives each requested address to the first slot that it may fit. Does not read the pools to decide, because other
+    /// tenants cannot see the address family of a shared pool.
     fn assign_requested_addresses(&mut self) -> Result<(), CniError> {
         let sets = self.addresses.range_sets();
         let mut left = self.addresses.requested.clone();
@@ -293,7 +299,7 @@ fn default_claim_target(network: &str, subnets: &[SubnetPoolSpec]) -> ClaimTarge
     })
 }
 
-/// Warns of keys that have no effect on an existing pool until an operator acts.
+/// Warns about configuration keys that have no effect on an existing pool until an operator migrates or edits it.
 fn warn_of_unapplied_settings(host: &HostNetworkContext, subnet: &SubnetPoolSpec, pool: &Pool) {
     let (network, name, space) = (&host.network, &pool.name, pool.status.space.as_str());
     if let Some(shared) = subnet.shared_space.as_ref().filter(|one| *one != space) {

@@ -62,12 +62,12 @@ impl CniError {
         self
     }
 
-    /// The configuration is invalid.
+    /// Returns the error for an invalid network configuration.
     pub(crate) fn invalid_config(message: impl Into<String>) -> Self {
         Self::new(CniErrorCode::Config, message)
     }
 
-    /// A file could not be read or written.
+    /// Returns the error for a file that could not be read or written.
     pub(crate) fn from_file_error(path: &std::path::Path, error: &std::io::Error) -> Self {
         Self::new(CniErrorCode::File, format!("{}: {error}", path.display()))
     }

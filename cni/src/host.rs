@@ -22,14 +22,16 @@ use crate::state::{
 };
 use crate::token;
 
-/// The timeout per ipamd node. It is shortened so that every node can be tried within the call's deadline.
+/// The longest time to wait for one ipamd node. `build_client` shortens it if necessary, so that every node can be
+/// tried within the call's deadline.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(2_500);
-/// The connect timeout. A node whose host is down sends no reset.
+/// The timeout for connecting to an ipamd node. It is short, because a node whose host is down does not answer at all,
+/// not even with a TCP reset.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// The maximum number of releases in one request.
 const RELEASES_PER_BATCH_MAX: usize = 1_000;
 
-/// This host, in one network.
+/// This host's identity, state directory and ipamd client for one CNI network.
 #[derive(Debug)]
 pub(crate) struct HostNetworkContext {
     pub(crate) network: String,
@@ -46,7 +48,8 @@ pub(crate) struct HostNetworkContext {
 }
 
 impl HostNetworkContext {
-    /// Sends no request. Each later client call times out after `deadline`.
+    /// Sets up the context and its ipamd client, without sending a request. Each later client call times out after
+    /// `deadline`.
     pub(crate) fn new(
         state_dir: &Path,
         network: &str,
@@ -87,7 +90,7 @@ impl HostNetworkContext {
         if answering.trim_end_matches('/') != self.first_endpoint.trim_end_matches('/') {
             let stated = self.server.endpoints.iter();
             let mut stated = stated.filter(|one| one.trim_end_matches('/') == answering);
-            // A failure only makes the next call slower.
+            // Ignore a failure to save the endpoint: it only makes the next CNI call slower.
             drop(stated.next().map(|one| self.state.save_last_endpoint(one)));
         }
     }
@@ -116,14 +119,15 @@ impl HostNetworkContext {
         Ok(results)
     }
 
-    /// The tenant's recovery state. None if the cluster is a 0.2.0 without this route.
+    /// Reads the tenant's recovery state. Returns `None` if the cluster runs 0.2.0, which lacks this route.
     pub(crate) async fn fetch_recovery_state(
         &self,
     ) -> Result<Option<TenantRecovery>, client::Error> {
         let client = self.client.with_consistency(Consistency::Linearizable);
         match client.tenant_recovery_show(&self.tenant).await {
             Ok(shown) => Ok(Some(shown.body)),
-            // The token has no role there, or not yet.
+            // Return a missing tenant as an error, unlike the 404 of a missing route. The token has no access role in
+            // that tenant, or not yet.
             Err(error) if is_tenant_missing(&error) => Err(error),
             Err(client::Error::Refused(problem)) if problem.status == 404 => Ok(None),
             Err(error) => Err(error),
@@ -181,12 +185,12 @@ impl HostNetworkContext {
         let mut claims = self
             .list_claims(Filter::new().by("owner", record.owner.as_str()))
             .await?;
-        // The owner of a sticky pod may have a claim for a newer container.
+        // Keep only this attachment's claims: the owner of a sticky pod may also have a claim for a newer container.
         claims.retain(|claim| attachment_from_labels(claim) == Some(record.attachment()));
         Ok(claims)
     }
 
-    /// Releases all that an attachment holds.
+    /// Releases all claims of an attachment. Returns ipamd's first refusal, or `None` on success.
     pub(crate) async fn release_attachment(
         &self,
         record: &AttachmentRecord,
@@ -214,7 +218,8 @@ impl HostNetworkContext {
             Err(error) if is_tenant_missing(&error) => Vec::new(),
             claims => claims?,
         };
-        // Without a record, the state directory may be new, and so may the host ID.
+        // Skip the claims of other host IDs, but only if the record lists claims. Otherwise the state directory may
+        // have been recreated, which gives this host a new ID.
         if !record.claims.is_empty() {
             claims.retain(|claim| {
                 let id = claim.labels.0.get(HOST_ID_LABEL);

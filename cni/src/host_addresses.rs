@@ -1,4 +1,5 @@
-//! The addresses of this host's own interfaces, such as the bridge of a former CNI. ipamd does not know them.
+//! Looks up the addresses of this host's own interfaces, such as the bridge of a former CNI plugin. ipamd does not know
+//! these addresses, so it might allocate one to a pod.
 
 use std::io::ErrorKind;
 use std::net::UdpSocket;
@@ -9,8 +10,9 @@ use crate::failure::{CniError, CniErrorCode};
 
 /// The interface of this host that has the address.
 pub(crate) fn interface_with_address(address: Address) -> Result<Option<String>, CniError> {
-    // The list grows with every pod. A bind proves cheaply that an address is not local, but not that it is (`ip_nonlocal_bind`).
-    // It also fails for an IPv6 address that is still tentative, as on a bridge without ports.
+    // Try a bind first, because listing the interfaces gets slower with every pod. A failed bind proves that an IPv4
+    // address is not local, but a successful bind proves nothing (`ip_nonlocal_bind`). The shortcut is not used for
+    // IPv6, where a bind also fails for a local address that is still tentative, as on a bridge without ports.
     if address.is_ipv4()
         && UdpSocket::bind((address, 0)).is_err_and(|it| it.kind() == ErrorKind::AddrNotAvailable)
     {

@@ -23,7 +23,8 @@ pub(crate) fn run_install(install: &InstallArgs) -> Result<(), CniError> {
     let configuration = render_network_config_file(install)?;
     let state_dir = &install.paths.state_dir;
     let marker = first_install_file_path(state_dir);
-    // An operator may write the host's labels before the first installation.
+    // This is the first installation if the state directory is empty. Ignore the file with the host's labels, which an
+    // operator may write beforehand.
     let mut entries = fs::read_dir(state_dir).into_iter().flatten();
     if entries.any(|entry| !entry.is_ok_and(|it| it.file_name() == NODE_LABELS_FILE_NAME)) {
         drop(fs::remove_file(marker));
@@ -50,7 +51,8 @@ pub(crate) fn run_install(install: &InstallArgs) -> Result<(), CniError> {
     write_if_changed(&install.bin_dir.join(PLUGIN_NAME), &read_file(&own)?, 0o755)?;
     if let Some((path, text)) = configuration {
         write_if_changed(&path, text.as_bytes(), 0o644)?;
-        // The agent must not wait for the next ADD to learn the new settings.
+        // Update the network's saved connection settings, so that the agent need not wait for the next ADD to learn
+        // them.
         if let Ok(mut config) = CniConfig::from_conf_or_conflist(text.as_bytes(), Value::Null)
             && let state = NetworkStateDir::new(state_dir, &config.network)
             && state.load_connection_config().is_some()
@@ -88,7 +90,8 @@ fn write_if_changed(path: &Path, bytes: &[u8], mode: u32) -> Result<(), CniError
     Ok(())
 }
 
-/// The path and content of the configuration to write. It is validated before any file is written.
+/// Validates the network configuration to install, and returns its path and content. Returns `None` without
+/// `--conflist` or `--into`. Runs before any other file is written.
 fn render_network_config_file(
     install: &InstallArgs,
 ) -> Result<Option<(std::path::PathBuf, String)>, CniError> {
@@ -111,7 +114,7 @@ fn render_network_config_file(
         let message = format!("{} has no plugin with an `ipam` section", from.display());
         return Err(CniError::invalid_config(message));
     }
-    // Without valid endpoints, every ADD would fail.
+    // Refuse a configuration without valid endpoints, because every ADD would then fail.
     let mut wrong = None;
     edit_ipam_sections(&mut document, &mut |ipam| {
         let endpoints = ipam.get("endpoints").and_then(Value::as_array);

@@ -41,7 +41,8 @@ const DERIVED_RESERVATION_KINDS: [&str; 4] = [
     "BroadcastAddress",
     "AnycastAddress",
 ];
-/// Their reasons, for a cluster that does not report the kind.
+/// The reason texts of the reservations that a pool derives from its subnet. They identify such a reservation if the
+/// cluster does not report its kind.
 const DERIVED_RESERVATION_REASONS: [&str; 4] = [
     "gateway",
     "network address",
@@ -113,7 +114,8 @@ async fn migrate_network(
         .with_details("New pods use the shared space now. Delete the pods listed above, then run this command again"))
 }
 
-/// Protects the network's gateways now, since the hosts' tokens may not be allowed to.
+/// Keeps other networks' pods off this network's gateways in the shared space. The migration does so itself, because
+/// the hosts' tokens may lack the permission.
 async fn protect_gateways(
     space: &SharedSpace<'_>,
     addresses: &AddressConfig,
@@ -127,7 +129,7 @@ async fn protect_gateways(
     Ok(())
 }
 
-/// Names the pools of other networks that overlap the shared space and may still need a migration.
+/// Warns about each pool of another network that overlaps the shared space and may still need a migration.
 async fn warn_of_unmigrated_pools(
     pools: &NetworkPoolProvisioner<'_>,
     shared: &str,
@@ -165,7 +167,8 @@ async fn move_to_shared_space(
     shared: &str,
 ) -> Result<usize, CniError> {
     let old = list_pools_in_space(pools, own).await?;
-    // A marker pool excludes all its addresses, so it cannot keep a range.
+    // Refuse a pool with DHCP ranges. The migration turns it into a marker pool, which excludes all its addresses and
+    // so cannot keep a DHCP range.
     if let Some(pool) = old.iter().find(|pool| !pool.dhcp_ranges.is_empty()) {
         let message = format!("the pool {} has DHCP ranges, which cannot move", pool.name);
         return Err(CniError::new(CniErrorCode::Refused, message).with_details(
@@ -173,7 +176,8 @@ async fn move_to_shared_space(
         ));
     }
     let mut roots: Vec<&Pool> = old.iter().filter(|pool| pool.parent.is_none()).collect();
-    // The widest first, so that a range that has grown becomes one pool.
+    // Handle the widest subnet first, so that a range that has grown into several pools becomes one pool in the shared
+    // space.
     roots.sort_by_key(|pool| {
         pool.status
             .cidrs
@@ -242,7 +246,8 @@ async fn move_between_shared_spaces(
         };
         let points_to_space =
             |marker: &&Pool| range_pools::migration_target_space(marker) == Some(space.as_str());
-        // The old space cannot be drained, so a second pass moves what was added before the markers changed.
+        // Move the claims twice: before and after the marker pools point to the new space. Other networks use the old
+        // space, so it cannot be drained, and pods may get addresses there until the markers change.
         if markers.iter().any(|marker| points_to_space(&marker)) {
             move_claims(pools, &targets, filter(), space).await?;
         }
@@ -288,7 +293,8 @@ async fn move_claims(
     Ok(conflicts)
 }
 
-/// The pools of the shared space for an old pool's addresses. New ones get its settings.
+/// Returns the pools of the shared space that cover an old pool's addresses. Creates any missing pool with the old
+/// pool's settings.
 async fn resolve_target_pools(
     pools: &NetworkPoolProvisioner<'_>,
     addresses: &AddressConfig,
@@ -420,7 +426,8 @@ async fn reserve_free_parts(
     Ok(())
 }
 
-/// Claims a block in the target that has it, or in the slice around it. Returns the refusal, if there is one.
+/// Claims a block in the pool of `targets` that contains it, or in the host's slice around it. Applies `release` in the
+/// same atomic batch. Returns ipamd's refusal, or `None` on success.
 async fn claim_in_target_pool(
     pools: &NetworkPoolProvisioner<'_>,
     targets: &[Pool],
@@ -484,7 +491,8 @@ async fn convert_to_node_slices(
     }
     let flat = json!({ "usableOnly": false, "gateway": null, "subnet": subnet.to_string() });
     patch_pool(pools, pool, &flat).await?;
-    // The edit has kept the former gateway reserved, which would block its slice.
+    // Set `exclude` from the pool as it was before the edit above. That edit has kept the former gateway reserved,
+    // which would keep hosts from taking the slice around it.
     let mut exclude = pool.exclude.clone();
     let subnets = sets
         .iter()

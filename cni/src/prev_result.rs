@@ -1,7 +1,8 @@
-//! The `prevResult` of CHECK, and its comparison with the gateways and routes that ADD returned.
+//! Parses the `prevResult` of CHECK, and compares it with the gateways and routes that ADD returned.
 //!
-//! It is the result of the whole chain. `bridge` adds a gateway and a default route, and plugins of older CNI versions drop a
-//! route's other attributes. So additions pass, and only destinations and next hops are compared.
+//! `prevResult` is the result of the whole plugin chain. `bridge` adds a gateway and a default route, and plugins of
+//! older CNI versions drop a route's other attributes. So additions pass, and only destinations and next hops are
+//! compared.
 
 use api::network_config::Route;
 use ipam_types::prefix::Address;
@@ -30,12 +31,14 @@ struct PrevResultRoute {
 }
 
 impl PrevResult {
-    /// Whether it has an address. Its prefix length is that of the range, which may not be the pool's.
+    /// Whether `prevResult` has this address. Prefix lengths are ignored, because the result has that of the configured
+    /// range, which may differ from the pool's.
     pub(crate) fn has_address(&self, address: Option<Address>) -> bool {
         self.find(address).is_some()
     }
 
-    /// Describes a gateway or route that this result lacks. Each gateway comes after its address.
+    /// Describes the first gateway or route that `prevResult` lacks, or returns `None` if it has them all. `gateways`
+    /// yields (address, gateway) pairs.
     pub(crate) fn first_missing(
         &self,
         mut gateways: impl Iterator<Item = (Address, Address)>,
@@ -71,7 +74,8 @@ impl PrevResult {
         let expected = parse_address(route.gw.as_deref());
         self.routes.iter().flatten().any(|it| {
             let hop = parse_address(it.gw.as_deref());
-            // A route without a next hop uses the gateway.
+            // If ADD returned the route without a next hop, also accept a gateway as its next hop, because such a route
+            // uses the gateway.
             subnet_of(&it.dst) == subnet_of(&route.dst)
                 && (hop == expected || (expected.is_none() && is_gateway(hop)))
         })

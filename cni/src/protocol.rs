@@ -31,7 +31,7 @@ pub(crate) fn run_cni_plugin() -> ExitCode {
 fn handle_cni_call(input: &mut Vec<u8>) -> Result<String, CniError> {
     let call = CniCall::from_env(|name| std::env::var(name).ok())?;
     let mut stdin = std::io::stdin().lock();
-    // A user who runs VERSION in a terminal pipes in no configuration.
+    // Do not wait for stdin if a user runs VERSION in a terminal, because no configuration is piped in then.
     if call.command != CniCommand::Version || !stdin.is_terminal() {
         stdin.read_to_end(input).map_err(|error| {
             CniError::new(

@@ -23,20 +23,21 @@ use crate::config::subnet::SubnetPoolSpec;
 use crate::failure::CniError;
 use crate::host::{HostNetworkContext, is_tenant_missing};
 
-/// Label: the pool's subnet. A claim selects the pools of a set with several subnets by it.
+/// The label with a pool's subnet. For a range set with several subnets, a claim selects the pools by this label.
 pub(crate) const SUBNET_LABEL: &str = "cni.subnet";
 /// Label of a marker pool: the space that the network uses instead.
 pub(crate) const MOVED_TO_SPACE_LABEL: &str = "cni.moved-to";
-/// Label: hosts take slices of the pool.
+/// The label that marks a pool from which each host takes its own slice (`node_slice_size`).
 pub(crate) const NODE_SLICES_LABEL: &str = "cni.slices";
 /// Prefix of the annotations that name the other pools of the subnet.
 const SIBLING_ANNOTATION_PREFIX: &str = "cni.part.";
-/// A pool has at most 64 annotations.
+/// Maximum number of annotations in which a pool names the other pools of its subnet. ipamd allows a pool at most 64
+/// annotations.
 const SIBLING_ANNOTATIONS_MAX: usize = 60;
 /// The grace period of a pool that is created for a sticky network.
 pub(crate) const STICKY_GRACE_SECONDS: u32 = 600;
 
-/// The space of a network that shares none.
+/// Returns the name of a network's own space, which it uses unless it shares a space with other networks.
 pub(crate) fn network_space_name(network: &str) -> String {
     format!("cni-{network}")
 }
@@ -73,7 +74,7 @@ pub(crate) fn whole_marker_pool_exclusion(cidr: Prefix, space: &str) -> Exclusio
     }
 }
 
-/// The pools of one network.
+/// Finds and creates the pools of one CNI network.
 #[derive(Debug)]
 pub(crate) struct NetworkPoolProvisioner<'a> {
     pub(crate) client: &'a Client,
@@ -85,9 +86,9 @@ pub(crate) struct NetworkPoolProvisioner<'a> {
 
 /// The result of an attempt to create a pool.
 enum PoolCreateOutcome {
-    /// It was created, or it existed.
+    /// The pool was created, or already existed.
     Exists(Pool),
-    /// This other pool has some of its addresses.
+    /// The pool was not created, because the pool given here has some of its addresses.
     Overlaps(Pool),
     Forbidden(CniError),
 }
@@ -123,8 +124,8 @@ impl<'a> NetworkPoolProvisioner<'a> {
         }
     }
 
-    /// The shared space in which the network allocates the subnet; none if it keeps its own. On first use this creates a
-    /// marker for `shared`.
+    /// Returns the shared space in which the network allocates the subnet, or `None` if the network keeps its own
+    /// space. On first use, creates a marker pool that points to `shared`.
     async fn resolve_shared_space(
         &self,
         subnet: &SubnetPoolSpec,
@@ -133,7 +134,8 @@ impl<'a> NetworkPoolProvisioner<'a> {
         let cidr = subnet.cidr.0;
         let mut marker = PoolCreate {
             exclude: vec![whole_marker_pool_exclusion(cidr, shared)],
-            // The exhaustion alert ignores pools that consist of a single block.
+            // Make the marker pool a single block. It has no free address, and the exhaustion alert ignores pools that
+            // consist of a single block.
             default_prefix_length: Some(cidr.length()),
             usable_only: false,
             description: "created by ipam-cni: the network uses a shared space".to_owned(),
@@ -148,12 +150,14 @@ impl<'a> NetworkPoolProvisioner<'a> {
             PoolCreateOutcome::Exists(pool) | PoolCreateOutcome::Overlaps(pool) => {
                 migration_target_space(&pool).map(Into::into)
             }
-            // An older plugin cannot create a pool with this token either.
+            // Use the shared space without a marker pool. The marker only keeps an older plugin from creating a pool in
+            // the network's own space, which this token does not allow anyway.
             PoolCreateOutcome::Forbidden(_) => Some(shared.to_owned()),
         })
     }
 
-    /// The pools of a space that have the subnet's addresses, the subnet's own first. Creates it if addresses are left.
+    /// Returns the pools of a space that have the subnet's addresses, starting with the pool named after the subnet.
+    /// Creates that pool if other pools do not cover all the addresses.
     pub(crate) async fn ensure_subnet_covered(
         &self,
         space: &str,
@@ -190,7 +194,7 @@ impl<'a> NetworkPoolProvisioner<'a> {
         Ok(parts)
     }
 
-    /// A pool, unless it is missing or hidden from this token.
+    /// Reads a pool. Returns `None` if the pool is missing or hidden from this token.
     pub(crate) async fn find_pool(&self, name: &str) -> Result<Option<Pool>, CniError> {
         let name = Name::new(name).map_err(|error| {
             CniError::invalid_config(format!("the pool name {name:?} is {error}"))
@@ -220,7 +224,7 @@ impl<'a> NetworkPoolProvisioner<'a> {
         Ok(pools)
     }
 
-    /// The subnet's pool, with these of its blocks.
+    /// Builds the request that creates the subnet's pool. `cidrs` are the parts of the subnet that the pool gets.
     fn pool_create_request(
         &self,
         space: &str,
@@ -249,7 +253,8 @@ impl<'a> NetworkPoolProvisioner<'a> {
             pool.gateway = subnet.gateway.map(|gateway| gateway.to_string());
             return pool;
         }
-        // It reserves no single address, since a slice must be free as a whole.
+        // A pool with per-host slices reserves no gateway or other single address, because a host can take only a slice
+        // that is entirely free.
         let labels = &mut pool.labels.0;
         labels.insert(NODE_SLICES_LABEL.to_owned(), "true".to_owned());
         for unused in &subnet.unused {

@@ -11,16 +11,16 @@ use crate::config::range::within_field_for_ranges;
 /// A range of a configuration.
 #[derive(Debug)]
 pub struct ConfiguredRange {
-    /// Its subnet.
+    /// The subnet that contains the range.
     pub subnet: Prefix,
-    /// Its exclusions and its gateway, as inclusive bounds.
+    /// The range's exclusions and gateway, each as an inclusive (first, last) pair.
     pub excluded: Vec<(Address, Address)>,
-    /// The `within` field of its claims.
+    /// The `within` field of the claims from this range.
     pub within: Vec<String>,
 }
 
-/// Parses a configuration or a list for every command, and returns the ranges of an ADD unless that is refused. It reads the
-/// files that the configuration names.
+/// Runs the parsers of all CNI commands on a configuration or a configuration list. Returns the ranges that an ADD
+/// would use, or `None` if an ADD would refuse the configuration. Reads the files that the configuration names.
 pub fn ranges(bytes: &[u8]) -> Option<Vec<ConfiguredRange>> {
     let is_list = serde_json::from_slice::<Value>(bytes).is_ok_and(|it| it["plugins"].is_array());
     let mut config = if is_list {

@@ -10,7 +10,7 @@ use crate::version::CniVersion;
 /// An address to configure on the interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct InterfaceAddress {
-    /// In CIDR notation, with the prefix length of the subnet.
+    /// The address in CIDR notation, with the prefix length of its subnet, such as `10.0.0.5/24`.
     pub(crate) address: String,
     pub(crate) family: Family,
     pub(crate) gateway: Option<Address>,
@@ -66,7 +66,8 @@ impl AddResult {
         serde_json::to_string(&document).expect("a result is JSON")
     }
 
-    /// Describes each gateway and next hop that is outside the subnets. `ptp` or a route of link scope can still reach it.
+    /// Returns a warning for each gateway and next hop that is outside the interface's subnets. These are not errors,
+    /// because `ptp` or a route of link scope can still reach such an address.
     pub(crate) fn off_link_warnings(&self) -> Vec<String> {
         let is_on_link = |hop: Address, ip: &InterfaceAddress| {
             is_link_local(hop)

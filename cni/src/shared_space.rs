@@ -45,7 +45,7 @@ pub(crate) struct SharedSpace<'a> {
 /// The pools that contain an address, in all spaces.
 #[derive(Debug)]
 pub(crate) struct PoolsContainingAddress<'a> {
-    /// The shared space.
+    /// The name of the shared space in which the address is looked up.
     space: &'a str,
     pools: Vec<Pool>,
 }
@@ -91,7 +91,7 @@ impl PoolsContainingAddress<'_> {
 }
 
 impl<'a> SharedSpace<'a> {
-    /// The space of the pools `roots`, if the network shares it with others.
+    /// Returns the space of the pools `roots`, or `None` if that is the network's own space and so not shared.
     pub(crate) fn from_root_pools(
         pools: &'a NetworkPoolProvisioner<'a>,
         roots: &'a [Pool],
@@ -118,7 +118,8 @@ impl<'a> SharedSpace<'a> {
         }
     }
 
-    /// The pool outside the space `current` in which a pod or a gateway has the address, while a migration is pending.
+    /// Returns a pool outside the space `current` in which a pod or a gateway has the address, or `None` if there is no
+    /// such pool. This can happen while a network's migration to the shared space is pending.
     pub(crate) async fn find_use_in_other_space(
         &self,
         overlaps: &PoolsContainingAddress<'_>,
@@ -206,7 +207,8 @@ impl<'a> SharedSpace<'a> {
         Ok(())
     }
 
-    /// `key` makes the name unique among the notices for `cidr`.
+    /// Builds the request that creates a notice: a pool without free addresses that tells other networks about `cidr`.
+    /// `key` makes the pool's name unique among the notices for `cidr`.
     fn notice_pool_request(
         &self,
         label: &str,
@@ -224,7 +226,8 @@ impl<'a> SharedSpace<'a> {
             cidrs: vec![PoolCidr::from(cidr.to_string().as_str())],
             description: format!("created by ipam-cni: {reason}"),
             exclude: vec![Exclusion::from(cidr.to_string().as_str())],
-            // The exhaustion alert ignores pools that consist of a single block.
+            // Make the notice pool a single block. It has no free address, and the exhaustion alert ignores pools that
+            // consist of a single block.
             default_prefix_length: Some(cidr.length()),
             labels: Labels::from([
                 (NOTICE_FOR_SPACE_LABEL, self.name),
@@ -235,7 +238,8 @@ impl<'a> SharedSpace<'a> {
     }
 }
 
-/// The allocation of an address. It uses a dry run of a claim, because the role `node` cannot look up addresses.
+/// Returns the allocation that holds an address in a pool, if any. Finds it with a dry run of a claim, because the
+/// access role `node` cannot look up addresses.
 pub(crate) async fn find_allocation_by_dry_run(
     pools: &NetworkPoolProvisioner<'_>,
     pool: &str,
@@ -311,7 +315,8 @@ pub(crate) fn is_live_pod_allocation(held: &Allocation) -> bool {
     held.phase != Phase::Released && claim.is_some_and(|name| is_cni_claim_name(name.as_str()))
 }
 
-/// False for placeholders such as `0.0.0.0`, and for `fe80::1`.
+/// Whether a pod could be given this address. False for placeholders such as `0.0.0.0`, and for IPv6 link-local
+/// addresses such as `fe80::1`.
 fn is_usable_pod_address(address: Address) -> bool {
     let is_link_local = matches!(address, Address::V6(v6) if v6.is_unicast_link_local());
     !(is_link_local || address.is_unspecified())

@@ -20,8 +20,8 @@ pub(crate) fn read_token_file(path: &Path) -> Result<String, CniError> {
     Ok(token.to_owned())
 }
 
-/// The Kubernetes node that a service account token is bound to (Kubernetes 1.30 and later). ipamd accepts the token's
-/// claims only under that name.
+/// Returns the Kubernetes node that a service account token is bound to (Kubernetes 1.30 and later). With such a token,
+/// ipamd allocates addresses only under that host name.
 pub(crate) fn node_name_from_token(token: &str) -> Option<String> {
     let payload = token.split('.').nth(1)?;
     let claims = URL_SAFE_NO_PAD.decode(payload).ok()?;

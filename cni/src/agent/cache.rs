@@ -19,15 +19,15 @@ use crate::config::addresses::AddressOrigin;
 pub(super) struct CachedAttachment {
     pub(super) network: String,
     pub(super) attachment: Attachment,
-    /// The path of its network namespace.
+    /// The path of the attachment's network namespace.
     pub(super) namespace: String,
     pub(super) file: PathBuf,
-    /// The whole file.
+    /// The whole cache file, parsed as JSON.
     document: Value,
 }
 
 impl CachedAttachment {
-    /// The pairs of `CNI_ARGS`.
+    /// Returns the key-value pairs of the `CNI_ARGS` with which the attachment was added.
     pub(super) fn args(&self) -> BTreeMap<&str, &str> {
         let pairs = self.document["cniArgs"].as_array().into_iter().flatten();
         pairs
@@ -35,7 +35,9 @@ impl CachedAttachment {
             .collect()
     }
 
-    /// The addresses of the result, in the order of their claims. An import numbers them by family and value.
+    /// Returns the addresses in the cached CNI result, in the order in which their claims are numbered. If another
+    /// plugin assigned the addresses, they are sorted by family and value, because an import numbers the claims that
+    /// way.
     pub(super) fn addresses(&self) -> Vec<String> {
         let result = &self.document["result"];
         let ips = result["ips"].as_array().into_iter().flatten();
@@ -56,7 +58,8 @@ impl CachedAttachment {
         parse(&ips.find(|ip| parse(&ip["address"]) == Some(address))?["gateway"])
     }
 
-    /// The origin of an address, by the configuration with which the attachment was added.
+    /// Returns the pool or range from which the attachment's address at `index` came, according to the configuration
+    /// with which the attachment was added.
     pub(super) fn origin(&self, index: usize, address: Address) -> Option<AddressOrigin> {
         let addresses = self
             .config()?
@@ -92,7 +95,7 @@ struct CniCacheFile {
     container_id: String,
     if_name: String,
     network_name: String,
-    /// Older runtimes omit it.
+    /// The path of the network namespace. Empty for older runtimes, which omit the field.
     #[serde(default)]
     netns: String,
     #[serde(default)]
@@ -111,7 +114,7 @@ struct CachedInterface {
     sandbox: String,
 }
 
-/// Reads all entries, and skips those that cannot be parsed.
+/// Reads all cache files in `dirs`, and skips the files that cannot be parsed.
 pub(super) fn read_cached_attachments(dirs: &[PathBuf]) -> Vec<CachedAttachment> {
     let listed = dirs.iter().flat_map(fs::read_dir).flatten().flatten();
     listed

@@ -1,4 +1,5 @@
-//! Collects what a host reports besides its addresses: its pods' gateways, and its other installations.
+//! Collects what a host reports besides its addresses: its pods' gateways, and the host IDs of other installations
+//! under the same host name.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -16,7 +17,8 @@ use crate::host::HostNetworkContext;
 use crate::identity::{HOST_ID_LABEL, STICKY_OWNER_PREFIX};
 use crate::state::ClaimRecord;
 
-/// The gateways of the running pods. Up to 0.4.0 a record has none, but the runtime's cache does.
+/// Returns the gateways of the running pods. An attachment record written by 0.4.0 or earlier has no gateway, so the
+/// runtime's cache supplies it.
 pub(super) async fn gateways_in_use(
     hosts: &[HostNetworkContext],
     pods: &LocalPods,
@@ -42,10 +44,12 @@ pub(super) async fn gateways_in_use(
 fn gateway_of(held: &ClaimRecord, listed: &[Claim]) -> Option<HostGateway> {
     let claim = listed.iter().find(|claim| claim.name.as_str() == held.name);
     let (pool, gateway) = match &held.origin {
-        // It may have no claim yet, because the new pool has put its gateway on the pod's address.
+        // Take the pool from the recorded origin. The address may have no claim yet, if the new pool has put its
+        // gateway on the pod's address.
         Some(AddressOrigin::Pool(pool) | AddressOrigin::Block(pool, _)) => (pool, held.gateway),
         Some(AddressOrigin::Range(range)) => {
-            // The subnet matters even without a gateway, because the range may have grown around its broadcast address.
+            // Report an IPv4 subnet even if it has no gateway, with 0.0.0.0 as a placeholder. The subnet matters
+            // because the range may have grown around its broadcast address.
             let none = held.ip()?.is_ipv4().then_some(Ipv4Addr::UNSPECIFIED.into());
             (&claim?.status.pool, held.gateway.or(range.gateway).or(none))
         }
@@ -64,7 +68,8 @@ fn gateway_of(held: &ClaimRecord, listed: &[Claim]) -> Option<HostGateway> {
 pub(super) async fn other_host_ids(host: &HostNetworkContext) -> Result<Vec<Name>, CniError> {
     let labels = format!("node={},{HOST_ID_LABEL}!={}", host.node, host.host_id);
     let mut ids = BTreeSet::new();
-    // The role `node` has no sticky claims, and each refusal would be a line in the audit log.
+    // Look for sticky claims only if the caller has an access role other than `node`. That role has no sticky claims,
+    // and each refused request would add a line to the audit log.
     let caller = host.client.whoami_show().await?.body;
     let may_be_sticky = !caller.access_control || caller.roles.iter().any(|it| it.role != "node");
     let sticky = may_be_sticky.then_some(STICKY_OWNER_PREFIX);
@@ -74,7 +79,8 @@ pub(super) async fn other_host_ids(host: &HostNetworkContext) -> Result<Vec<Name
             .list_claims(filter.by("labelSelector", labels.as_str()))
             .await
         {
-            // The other role may be in another tenant, and the first ADD may have yet to create the tenant.
+            // Ignore a 403 or 404: the caller's other access role may be for another tenant, and the tenant may not
+            // exist before the first ADD.
             Err(client::Error::Refused(problem)) if matches!(problem.status, 403 | 404) => continue,
             listed => listed?,
         };

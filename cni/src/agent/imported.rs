@@ -20,10 +20,11 @@ use crate::identity::{AttachmentIdentity, CONTAINER_LABEL, HOST_ID_LABEL, INTERF
 use crate::log_to_stderr;
 use crate::state::{AttachmentRecord, ClaimRecord, NetworkStateDir};
 
-/// Short, since a recovery may be next.
+/// The timeout per request. It is short, so that it does not delay the recovery that may run next.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Failures are logged.
+/// Writes attachment records for the running pods whose addresses were imported from another plugin. Failures are only
+/// logged.
 pub(super) async fn record_imported_attachments(
     state_dir: &Path,
     installed: Option<&ConnectionConfig>,
@@ -93,7 +94,8 @@ pub(super) async fn are_held_by_import(
     Ok(true)
 }
 
-/// The attachment's record with the imported addresses that it lacks, if there are any.
+/// Returns the attachment's record, extended by the imported addresses that it lacks. Returns `None` if there is
+/// nothing to add.
 async fn extended_record(
     host: &HostNetworkContext,
     pods: &LocalPods,
@@ -128,7 +130,7 @@ async fn extended_record(
         else {
             continue;
         };
-        // An import from host-local makes the host the owner.
+        // Look among this host's claims first, because an import from host-local makes the host the claim's owner.
         let pool = if let Some(claim) = listed.iter().find(|it| is_import_of(it, cached, &one)) {
             (one.name, one.generation) = (claim.name.to_string(), claim.status.generation);
             claim.status.pool.clone()
@@ -151,7 +153,8 @@ fn save(host: &HostNetworkContext, record: &AttachmentRecord) -> std::io::Result
     host.state.save_record(record)
 }
 
-/// whereabouts does not know a pod's host, so no host owns the claim, and reading it takes the role `viewer`.
+/// Finds the claim that an import from whereabouts created for this address of the attachment. whereabouts does not
+/// know a pod's host, so no host owns the claim, and reading it needs the access role `viewer`.
 async fn find_whereabouts_claim(
     host: &HostNetworkContext,
     cached: &CachedAttachment,

@@ -36,7 +36,8 @@ use self::namespaces::{NamespacePresence, VisibleNamespaceDirs};
 /// The timeout per request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The longest pause after a pass in which a recovery failed: new pods may be waiting for it.
+/// The longest pause after a pass in which a recovery failed. It is short, because new pods may be waiting for the
+/// recovery.
 const RECOVERY_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// When each claim was first seen orphaned, by network, claim name and generation.
@@ -69,7 +70,8 @@ pub(crate) fn run_agent(arguments: &AgentArgs) -> Result<(), CniError> {
     })
 }
 
-/// One pass over all networks. Failures are logged, and retried in the next pass. Returns the time until then.
+/// Runs one pass of the agent over all networks, and returns the pause before the next pass. Failures are logged, and
+/// retried in the next pass.
 async fn run_agent_pass(
     arguments: &AgentArgs,
     orphaned_since: &mut OrphanedSince,
@@ -140,11 +142,11 @@ struct LocalPods {
 /// Whether an attachment is still in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum AttachmentLiveness {
-    /// It is running, or its state is unknown.
+    /// The attachment's pod is running, or its state is unknown.
     Running,
-    /// Its network namespace is gone.
+    /// The attachment's network namespace is gone.
     Gone,
-    /// It was added before the host's last boot.
+    /// The attachment was added before the host's last boot.
     PreviousBoot,
 }
 
@@ -158,7 +160,8 @@ impl LocalPods {
         cached.find(|one| one.network == network && one.attachment == *attachment)
     }
 
-    /// The runtime's entry, if the runtime still has it and its namespace exists.
+    /// Returns the attachment's entry in the runtime's cache, if the cache file and the network namespace both still
+    /// exist.
     fn running_attachment(
         &self,
         network: &str,
@@ -200,7 +203,8 @@ impl LocalPods {
                 return AttachmentLiveness::PreviousBoot;
             }
             Some(record) => self.namespaces.presence(Path::new(&record.namespace)),
-            // A claim without a record: the response to its ADD was lost, or its DEL did not release it.
+            // The claim has no record on this host: the response to its ADD was lost, or its DEL did not release it.
+            // Treat the attachment as gone, provided that the agent can see the host's namespaces.
             None if self.namespaces.is_any_namespace_visible() => NamespacePresence::Gone,
             None => NamespacePresence::Unknown,
         };
@@ -246,7 +250,8 @@ async fn release_orphaned_claims(
             left.push((attachment, held));
         }
     }
-    // These records have no claim any more: another client has released it.
+    // The remaining records have no claim, because another client has released it. Remove the records whose pods have
+    // ended.
     for record in known {
         let attachment = record.attachment();
         if pods.liveness(&host.network, &attachment, Some(&record)) != AttachmentLiveness::Running {

@@ -28,7 +28,7 @@ pub(super) enum NamespacePresence {
 #[derive(Debug, Default)]
 pub(super) struct VisibleNamespaceDirs {
     dirs: BTreeSet<PathBuf>,
-    /// The agent sees the same process IDs as the runtime.
+    /// Whether the agent runs in the host's PID namespace, and so sees the same process IDs as the runtime.
     in_host_pid_namespace: bool,
 }
 

@@ -24,11 +24,12 @@ use crate::state::ClaimRecord;
 
 /// Annotation of a pool that was created from a guess.
 const GUESSED_POOL_ANNOTATION: &str = "cni.guessed";
-/// The API's limit. The backup may have blocks of this host that it has returned since.
+/// The `blocksMax` of a recovery claim, which is the highest that the API allows. The configured limit could be too
+/// low, because the backup may still have blocks that this host has returned since.
 const RECOVERY_NODE_BLOCKS_MAX: u16 = 64;
 
-/// A claim for the address, without a name or an owner, and whether its pool is a guess. Creates the pool of a range if the
-/// backup lacks it.
+/// Builds the request that claims a recorded address again, without a name or an owner. The returned bool is true if
+/// the pool had to be guessed. Creates the pool of a range if the backup lacks it.
 pub(super) async fn build_recovery_claim(
     host: &HostNetworkContext,
     listed: &[Claim],
@@ -71,7 +72,8 @@ pub(super) async fn build_recovery_claim(
                 SharedSpace::from_root_pools(&pools, &roots).zip(subnet.gateway)
                 && let Err(failure) = shared.protect_gateway(gateway, &roots, &host.node).await
             {
-                // The pod's own address must be recovered in any case.
+                // Only warn if the gateway cannot be protected, because the pod's own address must be recovered in any
+                // case.
                 log_to_stderr(&format!("warning: {failure}"));
             }
             let pool = roots
@@ -108,7 +110,7 @@ fn node_block_target(parent: PoolRef, block: NodeBlock) -> ClaimTarget {
     )
 }
 
-/// Completes the records that lack addresses, origins or labels, from the claims that the cluster has.
+/// Completes the attachment records that lack addresses, origins or labels, from the claims that ipamd has.
 pub(super) async fn backfill_attachment_records(
     host: &HostNetworkContext,
     listed: &[Claim],
@@ -152,7 +154,8 @@ pub(super) async fn backfill_attachment_records(
     Ok(())
 }
 
-/// The origin of an address in this pool. None if the pool itself is a guess.
+/// Returns the origin to record for an address in the pool `name`. Returns `None` if a recovery created that pool from
+/// a guess.
 pub(super) async fn origin_from_pool(
     host: &HostNetworkContext,
     name: &PoolRef,
@@ -190,7 +193,8 @@ pub(super) async fn origin_from_pool(
     ))
 }
 
-/// The range for which the plugin would use this pool. It uses any root pool of the space, whatever its name.
+/// Returns the configured range for which the plugin would allocate from this pool, or `None` if there is no such
+/// range. The plugin uses any root pool of a range's space, whatever the pool's name.
 fn subnet_spec_for_pool(
     host: &HostNetworkContext,
     pool: &Pool,
@@ -203,7 +207,8 @@ fn subnet_spec_for_pool(
         .find(|one| one.cidr.0.contains_address(address))?;
     let space = pool.status.space.as_str();
     let is_own = space == network_space_name(&host.network);
-    // The own space of another network is used only through ipam.pools.
+    // Another network's own space is not a shared space: this network can use its pools only by naming them in
+    // `ipam.pools`.
     let is_shared = is_range_pool_space(space) && !space.starts_with(&network_space_name(""));
     ((is_own || is_shared) && pool.parent.is_none()).then(|| SubnetPoolSpec {
         shared_space: is_shared.then(|| space.to_owned()),
@@ -211,7 +216,7 @@ fn subnet_spec_for_pool(
     })
 }
 
-/// How the pool was carved, if it is a host's block.
+/// Returns the `nodeBlock` settings with which the pool was carved, or `None` if the pool is not a host's block.
 fn node_block_settings(pool: &Pool) -> Option<NodeBlock> {
     pool.owner.as_ref()?;
     Some(NodeBlock {
@@ -226,7 +231,8 @@ fn is_pool_owned_by_host(host: &HostNetworkContext, pool: &Pool) -> bool {
         .is_some_and(|owner| owner.as_str() == host.node)
 }
 
-/// Infers the origin from the pools that contain the address. Without one, it assumes a range of the network.
+/// Guesses an address's origin from the pools that contain it. If no pool fits, assumes that the address came from a
+/// range of the network.
 async fn guess_address_origin(
     host: &HostNetworkContext,
     address: Address,
@@ -240,7 +246,8 @@ async fn guess_address_origin(
     if pools.iter().any(|pool| pool.status.space.as_str() == own) {
         return Ok(range);
     }
-    // The pool gave the address its prefix length, unless a host's block did.
+    // Look for the pool whose subnet contains the pod's subnet. The two are equal, unless the address got its prefix
+    // length from a host's block in that pool.
     let subnet_of = |pool: &Pool| {
         let mut cidrs = pool.status.cidrs.iter();
         cidrs
@@ -309,7 +316,8 @@ async fn list_pools_containing(
         Err(client::Error::Refused(problem)) if matches!(problem.status, 403 | 404) => {}
         listed => return Ok(listed?),
     }
-    // A token that is limited to some pools may not list, but it names them.
+    // A token that is limited to some pools may not list pools. Its access roles name those pools, so read them one by
+    // one.
     let roles = host.client.whoami_show().await?.body.roles;
     let mut pools = Vec::new();
     for name in roles.iter().flat_map(|role| &role.pools) {

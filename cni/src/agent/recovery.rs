@@ -30,7 +30,7 @@ use crate::{log_to_stderr, pending_deletes};
 /// The timeout per request while the lock is held, since CNI calls wait for that lock.
 const REQUEST_TIMEOUT_UNDER_LOCK: Duration = Duration::from_secs(5);
 
-/// The reports that were sent last, by tenant and node.
+/// The last recovery report that the agent sent for each tenant and host name.
 #[derive(Debug, Default)]
 pub(super) struct SentRecoveryReports(BTreeMap<(String, String), RecoveryReport>);
 
@@ -39,7 +39,7 @@ pub(super) struct SentRecoveryReports(BTreeMap<(String, String), RecoveryReport>
 struct RecoveryPassResult {
     recovered: u64,
     conflicts: Vec<String>,
-    /// The pool of an address was a guess.
+    /// Whether the pool of at least one address had to be guessed.
     has_guessed: bool,
 }
 
@@ -48,12 +48,14 @@ struct RecoveryPassResult {
 struct ReportedNetworks {
     status: TenantRecovery,
     hosts: Vec<HostNetworkContext>,
-    /// The installed connection, if it leads to this tenant. A host without pods answers through it.
+    /// The connection with the settings that `ipam-cni install` saved, if those name this tenant. A host without pods
+    /// sends its report through this connection.
     installed: Option<HostNetworkContext>,
     is_first_install: bool,
 }
 
-/// Returns false if a running pod's address could not be checked, or a roll call may be waiting for this host.
+/// Recovers the addresses of running pods in all networks, and reports to ipamd. Returns false if a running pod's
+/// address could not be checked, or a roll call may be waiting for this host.
 pub(super) async fn recover_networks(
     state_dir: &Path,
     networks: &[(String, ConnectionConfig)],
@@ -102,7 +104,7 @@ pub(super) async fn recover_networks(
                 is_complete = false;
                 log_to_stderr(&format!("tenant {tenant}: {failure}"));
             }
-            // The sweep logs the failure.
+            // Do not log the failure here: `run_agent_pass` logs it when it looks for the network's orphaned addresses.
             (Err(failure), Some(network)) => {
                 let records = NetworkStateDir::new(state_dir, network).all_records();
                 if records.iter().any(|record| pods.is_in_use(network, record)) {
@@ -117,7 +119,8 @@ pub(super) async fn recover_networks(
             let mut hosts = group.hosts.iter();
             hosts.any(|one| one.state.load_recovered_revision() != Some(revision))
         });
-        // A reinstallation may have changed the tenant, too.
+        // Report unreachable networks with running pods as conflicts. In a roll call, include the networks of other
+        // tenants, because a reinstallation of ipamd may have changed the tenant.
         let others = unreachable.iter().filter(|(other, _)| {
             status.has_roll_call() || (*other == tenant && (is_pending || status.active))
         });
@@ -147,7 +150,8 @@ impl ReportedNetworks {
         self.status.active || self.status.has_roll_call()
     }
 
-    /// Empty for a cluster that cannot store them.
+    /// Collects the details for this host's report, such as its pods' gateways. They are empty if the ipamd cluster
+    /// cannot store details.
     async fn details(&self, pods: &LocalPods) -> Result<HostDetails, CniError> {
         let mut found = HostDetails::default();
         if self.status.roll_call.is_none() {
@@ -167,7 +171,8 @@ impl ReportedNetworks {
     }
 }
 
-/// Claims the addresses of running pods that ipamd does not hold for them. Reports if it is asked, or has news.
+/// Claims the addresses of running pods for which ipamd has no claim. Sends a report if ipamd is waiting for one, or if
+/// the conflicts or details differ from the stored report.
 async fn recover_unknown_addresses(
     group: &ReportedNetworks,
     pods: &LocalPods,
@@ -179,7 +184,8 @@ async fn recover_unknown_addresses(
     };
     let mut already_held = 0;
     for host in hosts {
-        // Read before the claims, so that the list has the claims of each record.
+        // Read the records before listing the claims, so that the list includes the claims of every record, even of a
+        // pod that has just started.
         let mut records = host.state.all_records();
         records.retain(|record| {
             pods.namespaces.presence(Path::new(&record.namespace)) == NamespacePresence::Present
@@ -285,7 +291,8 @@ async fn recover_after_restore(
     let key = (first.tenant.to_string(), first.node.clone());
     if reports.0.get(&key) != Some(&report) {
         match first.client.recovery_report(&first.tenant, &report).await {
-            // Another host or the operator may still create it.
+            // The tenant does not exist, but another host or the operator may still create it. If there are no
+            // conflicts, just try again in the next pass.
             Err(error) if is_tenant_missing(&error) && report.conflicts.is_empty() => return Ok(()),
             Err(error) if is_tenant_missing(&error) => {
                 return Err(CniError::invalid_config(report.conflicts.join("; ")));
@@ -302,7 +309,8 @@ async fn recover_after_restore(
             report.conflicts.len()
         ));
     }
-    // A guess is corrected if the operator creates the right pool during the recovery.
+    // Mark the restore as handled, unless there are conflicts or a pool was guessed while the recovery is still active.
+    // A later pass corrects the guess if the operator creates the right pool.
     if report.conflicts.is_empty() && !(outcome.has_guessed && status.active) {
         for host in hosts {
             host.state.save_recovered_revision(restore_revision)?;
@@ -312,7 +320,8 @@ async fn recover_after_restore(
     Ok(())
 }
 
-/// Fails only on temporary errors. A problem that needs an operator is recorded as a conflict.
+/// Recovers the addresses of all running pods in one network. Fails only on temporary errors: a problem that needs an
+/// operator is recorded as a conflict.
 async fn recover_network(
     host: &HostNetworkContext,
     pods: &LocalPods,
@@ -332,7 +341,7 @@ async fn recover_network(
         .collect();
     for attachment in &attachments {
         recover_attachment(host, pods, &listed, attachment, outcome).await?;
-        // Lets waiting calls take the lock.
+        // Pause, so that waiting CNI calls can take the lock of the records.
         tokio::time::sleep(LOCK_POLL_INTERVAL * 2).await;
     }
     Ok(())
@@ -407,7 +416,8 @@ async fn recover_attachment(
         }
     }
     outcome.recovered += recovered;
-    // A 0.2.0 plugin takes no lock. If it has deleted the attachment meanwhile, the sweep releases the claims.
+    // Save the record only if its file is unchanged, because a 0.2.0 plugin takes no lock. If that plugin has deleted
+    // the attachment meanwhile, the agent later releases the claims as orphans.
     if host.state.read_record(attachment) == stored && Some(&record) != stored.as_ref() {
         let written = host.state.save_record(&record);
         written.map_err(|error| {
@@ -420,7 +430,8 @@ async fn recover_attachment(
     Ok(())
 }
 
-/// Sends a recovery claim. An open pool displaces nothing, so this releases outdated claims of this host that are in the way.
+/// Sends a recovery claim, and releases any outdated claims of this host that conflict with it. ipamd does not replace
+/// such claims itself if the pool is open.
 async fn send_recovery_claim(
     host: &HostNetworkContext,
     pods: &LocalPods,
@@ -463,7 +474,8 @@ async fn send_recovery_claim(
         };
         let status = &outdated.status;
         let block = status.allocated_cidr.0;
-        // An operator has given the attachment this address in another way. Only a guessed pool is left for the right one.
+        // Keep the existing claim if it already has this address: an operator has given it to the attachment in another
+        // way. Only a claim in a guessed pool is released and made again in the right pool.
         if problem.known_code() == Some(ProblemCode::ClaimMismatch)
             && request.cidr == Some(block.to_string())
             && origin::origin_from_pool(host, &status.pool, block.first())
@@ -512,7 +524,8 @@ fn live_attachment_record(
     let mut record = match host.state.read_record(attachment) {
         Some(record) if pods.is_in_use(&host.network, &record) => record,
         Some(_) => return None,
-        // Its record was lost, or its address is from another plugin.
+        // The attachment has no record, because the record was lost or the address is from another plugin. Build a
+        // record from the runtime's cache.
         None => {
             let owner = known.first().and_then(|claim| claim.owner.as_ref());
             let owner = owner.map(ToString::to_string);

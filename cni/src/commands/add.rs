@@ -49,7 +49,8 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
         holder.labels(&args),
     );
     let _lock = host.state.lock_shared_for_call(REQUEST_TIMEOUT).await;
-    // This ADD may have to wait for the agent, which needs these settings to answer.
+    // Update the saved connection settings before allocating. This ADD may have to wait for the agent's report to
+    // ipamd, and the agent needs these settings to send it.
     if host
         .state
         .load_connection_config()
@@ -103,7 +104,7 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
         routes: result.routes.clone(),
         ..AttachmentRecord::new(&call.attachment, owner)
     };
-    // The agent frees claims that have no record, so the ADD must fail without one.
+    // Fail the ADD if its record cannot be saved, because the agent frees claims that have no record.
     let kept = host.state.save_connection_config(&host.server);
     if let Err(error) = kept.and_then(|()| host.state.save_record(&record)) {
         release_created_claims(&host, &claims).await;
@@ -120,7 +121,8 @@ pub(super) async fn cni_add(call: &CniCall, mut config: CniConfig) -> Result<Str
     Ok(result.to_json(version))
 }
 
-/// Applies `nodeLabels`. Fails if a label of the host is unknown, because the selectors would match every rack's pools.
+/// Adds the host's values for the keys in `nodeLabels` to each pool selector. Fails if one of these labels is unknown,
+/// because the selectors would then match every rack's pools.
 fn add_node_labels_to_selectors(
     state_dir: &Path,
     addresses: &mut AddressConfig,
@@ -209,7 +211,8 @@ fn build_add_result(
         let mut ranges = addresses.range_sets().get(index).into_iter().flatten();
         let range = ranges.clone().find(|range| range.contains(block.first()));
         if let Some(range) = range.or_else(|| ranges.find(|range| range.subnet.contains(block))) {
-            // The pool may be that of a narrower or wider range.
+            // Use the configured range's prefix length unless the pool was created for exactly this range. Any other
+            // pool may belong to a narrower or wider range.
             if status.pool.name != subnet_pool_name(&network_space_name(network), range.subnet) {
                 address = format!("{}/{}", block.first(), range.subnet.length());
             }

@@ -69,7 +69,7 @@ async fn verify_attachment_claims(
         }
     }
     for before in &record.claims {
-        // The generation is not compared: a recovery and a migration change it.
+        // Compare only the claim's name and address, because a recovery or a migration changes its generation.
         let is_same = |claim: &Claim| {
             claim.name.as_str() == before.name && claim_record(claim).ip() == before.ip()
         };

@@ -25,7 +25,8 @@ pub(super) async fn cni_del(call: &CniCall, mut config: CniConfig) -> Result<(),
     });
     let host = match (host, &known) {
         (Ok(host), _) => host,
-        // A configuration or token that has become invalid must not block pod deletion.
+        // Queue the release instead of failing: a configuration or token that has become invalid must not block pod
+        // deletion.
         (Err(_), Some(record)) => return state.enqueue_delete(record),
         // A successful ADD would have left a record, so there is probably nothing to release.
         (Err(failure), None) => {
@@ -43,7 +44,7 @@ pub(super) async fn cni_del(call: &CniCall, mut config: CniConfig) -> Result<(),
         Ok(None) => {
             host.state.remove_record(&call.attachment);
             host.save_responding_endpoint();
-            // They stay queued if this fails.
+            // Also send the releases that earlier DELs have queued. They stay queued if this fails.
             drop(pending_deletes::flush_pending_deletes(&host, None).await);
             return Ok(());
         }
@@ -53,13 +54,15 @@ pub(super) async fn cni_del(call: &CniCall, mut config: CniConfig) -> Result<(),
     if failure.code == CniErrorCode::TryAgain {
         return state.enqueue_delete(&record);
     }
-    // A retry would be rejected too, so an operator has to release what is left.
+    // ipamd has refused the release and would refuse a retry too, so drop the record and succeed. An operator has to
+    // release the remaining claims.
     host.state.remove_record(&call.attachment);
     crate::log_to_stderr(&format!("failed to release the address: {failure}"));
     Ok(())
 }
 
-/// A record for an attachment that has none on this host. Its claims are looked up by owner.
+/// Builds a record for an attachment that has no record on this host. It lists no claims, so the release looks them up
+/// by owner.
 fn placeholder_record(
     call: &CniCall,
     host: &HostNetworkContext,

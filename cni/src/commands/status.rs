@@ -17,7 +17,7 @@ use crate::range_pools::{
     subnet_pool_name,
 };
 
-/// Short, because the runtime polls STATUS and blocks on it.
+/// The timeout for requests to ipamd. It is short, because the runtime polls STATUS and blocks on it.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(300);
 /// The maximum number of pools that are read for one subnet.
 const POOL_READS_PER_SUBNET_MAX: usize = 8;
@@ -31,7 +31,8 @@ pub(super) async fn cni_status(mut config: CniConfig) -> Result<(), CniError> {
     if fails.is_empty() {
         return Ok(());
     }
-    // A node without a quorum still serves stale reads, but no ADD.
+    // Use linearizable reads, because an ipamd node without a quorum still serves stale reads although it cannot serve
+    // an ADD.
     let client = host.client.with_consistency(Consistency::Linearizable);
     let mut pools = required_pools(&host, &addresses);
     if !fails.contains(&StatusFailureCondition::Exhausted) {
@@ -44,7 +45,8 @@ pub(super) async fn cni_status(mut config: CniConfig) -> Result<(), CniError> {
     }
     let end = Instant::now() + REQUEST_TIMEOUT;
     for (tenant, first, subnet) in pools {
-        // A subnet's addresses can be in several pools. It is full if all of them are.
+        // A subnet's addresses can be in several pools. Read each pool, because the subnet is full only if all of its
+        // pools are.
         let mut names = vec![first];
         let mut full = None;
         for _ in 0..POOL_READS_PER_SUBNET_MAX {

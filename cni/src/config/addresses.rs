@@ -59,7 +59,7 @@ pub(crate) struct NodeBlock {
 }
 
 impl NodeBlock {
-    /// With the default limits.
+    /// Returns the settings for blocks of this prefix length, with the default limits.
     pub(crate) fn new(prefix_length: u8) -> Self {
         Self {
             prefix_length,
@@ -68,7 +68,8 @@ impl NodeBlock {
         }
     }
 
-    /// A slice of `node_slice_size`. As in whereabouts, a host has one and keeps it.
+    /// Returns the block settings for whereabouts' `node_slice_size`. As in whereabouts, a host gets one block and
+    /// keeps it forever.
     pub(crate) fn whereabouts_slice(prefix_length: u8) -> Self {
         Self {
             prefix_length,
@@ -109,7 +110,8 @@ pub(crate) struct AddressConfig {
     /// Overrides the DNS settings of the pools.
     pub(crate) dns: Option<Dns>,
     pub(crate) layout: WhereaboutsPoolSettings,
-    /// They apply to named pools; ranges include them already.
+    /// The bounds, exclusions and gateway from the top level of `ipam`. They are applied to named pools; the parsed
+    /// ranges already include them.
     pub(crate) limits: TopLevelRangeLimits,
 }
 
@@ -143,7 +145,8 @@ impl AddressConfig {
         }
     }
 
-    /// The origin of an attachment's address with that index. A selector does not determine it.
+    /// Returns the origin of the attachment's address at `index`. Returns `None` if the configuration does not
+    /// determine the origin, as with a pool selector.
     pub(crate) fn origin(&self, index: usize, address: Address) -> Option<AddressOrigin> {
         Some(match &self.sources {
             AddressSources::Pools(pools) => AddressOrigin::Pool(pools.get(index)?.clone()),
@@ -175,8 +178,8 @@ impl CniConfig {
         Ok(addresses)
     }
 
-    /// Parses the address settings for other commands. Runtimes send no `runtimeConfig` with those, so a network with
-    /// the capability `ipRanges` may have no range.
+    /// Parses the address settings for commands other than ADD. Runtimes send no `runtimeConfig` with those commands,
+    /// so a network with the capability `ipRanges` may have no range.
     pub(crate) fn parse_addresses_for_non_add(mut self) -> Result<AddressConfig, CniError> {
         let capabilities: Value = self.top_level.take("capabilities")?.unwrap_or_default();
         let addresses = self.parse_address_config(&BTreeMap::new())?;
@@ -285,7 +288,8 @@ impl CniConfig {
         ))
     }
 
-    /// The range sets in order: those in `runtimeConfig`, the one at the top level of `ipam`, then the others.
+    /// Parses the range sets, in this order: the sets in `runtimeConfig`, the `subnet` at the top level of `ipam`,
+    /// `ipam.ranges`, and whereabouts' ranges.
     fn parse_range_sets(
         &mut self,
         runtime: &mut JsonFieldReader,

@@ -28,12 +28,14 @@ pub(crate) fn installed_connection(state_dir: &Path) -> Option<ConnectionConfig>
 }
 
 impl ConnectionConfig {
-    /// The saved settings of a network, with the values that are installed now.
+    /// Returns a network's saved connection settings, in which the values that came from the installed defaults are
+    /// replaced by the current defaults.
     pub(crate) fn updated(mut self, installed: Option<&Self>) -> Self {
         let Some(installed) = installed.cloned() else {
             return self;
         };
-        // The installed credentials are for the installed endpoints.
+        // If the saved settings do not say which keys came from the defaults, go by the credentials: a network with the
+        // installed credentials also uses the installed endpoints.
         let has_installed_credentials = self.token_file.is_some()
             && (&self.token_file, &self.ca_file) == (&installed.token_file, &installed.ca_file);
         let follows = |key: &str| match &self.installed_keys {
@@ -56,7 +58,7 @@ impl ConnectionConfig {
     }
 }
 
-/// Returns the keys that the network leaves to the defaults.
+/// Adds the installed defaults to the `ipam` section, and returns the keys that the network leaves to the defaults.
 ///
 /// A network with its own endpoints gets no defaults: the token must not be sent to another server.
 pub(super) fn merge_installed_defaults(

@@ -18,7 +18,7 @@ impl JsonFieldReader {
         Self { parent, remaining }
     }
 
-    /// The value of a key; `null` and `""` count as absent, since templates write them.
+    /// Removes a key and parses its value. `null` and `""` count as absent, since templates write them.
     pub(crate) fn take<T: DeserializeOwned>(&mut self, key: &str) -> Result<Option<T>, CniError> {
         let value = self
             .remaining
@@ -40,7 +40,8 @@ impl JsonFieldReader {
         value.is_some_and(|value| !is_null_or_empty(value) && !is_empty(value))
     }
 
-    /// Sets a key that has no value. An object gets the fields that it lacks.
+    /// Sets `key` to the default `value` if the key has no value. If both values are objects, adds the default's fields
+    /// that the existing object lacks.
     pub(crate) fn merge_default(&mut self, key: String, value: Value) {
         if !self.has_nonempty_value(&key) {
             self.remaining.insert(key, value);

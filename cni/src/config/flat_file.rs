@@ -10,7 +10,8 @@ use super::fields::JsonFieldReader;
 use super::whereabouts::IGNORED_WHEREABOUTS_KEYS;
 use crate::failure::{CniError, CniErrorCode};
 
-/// Keys that select addresses. They do not apply to a network that names its pools.
+/// Keys that select addresses. The defaults file's values for these keys do not apply to a network that names its
+/// pools.
 const ADDRESS_SELECTION_KEYS: &[&str] = &[
     "range",
     "ipRanges",
@@ -22,7 +23,7 @@ const ADDRESS_SELECTION_KEYS: &[&str] = &[
     "gateway",
 ];
 const ROUTE_AND_DNS_KEYS: &[&str] = &["routes", "dns"];
-/// whereabouts does not take these from the file either.
+/// Keys that are never taken from the `configuration_path` file, as in whereabouts.
 const UNMERGED_CONFIG_KEYS: &[&str] = &[
     "type",
     "name",
@@ -30,7 +31,7 @@ const UNMERGED_CONFIG_KEYS: &[&str] = &[
     "enable_overlapping_ranges",
 ];
 
-/// Adds the file's defaults to `ipam`. A missing file has none, as in whereabouts.
+/// Adds the defaults from the `configuration_path` file to `ipam`. As in whereabouts, a missing file is not an error.
 pub(super) fn merge_flat_file_defaults(ipam: &mut JsonFieldReader) -> Result<(), CniError> {
     let Some(path) = ipam.take::<PathBuf>("configuration_path")? else {
         return Ok(());

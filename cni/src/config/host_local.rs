@@ -28,7 +28,8 @@ pub(super) fn parse_address(field: &str, text: &str) -> Result<Address, String> 
 
 /// Parses a subnet of at least four addresses.
 pub(super) fn parse_subnet(text: &str) -> Result<Prefix, String> {
-    // Calico replaces `usePodCidr` and `usePodCidrIPv6`, in any case, but only for the type `host-local`.
+    // Explain why `usePodCidr` and `usePodCidrIPv6` cannot work. Calico replaces these placeholders, in upper or lower
+    // case, but only if the IPAM type is `host-local`.
     if text.to_ascii_lowercase().starts_with("usepodcidr") {
         return Err(format!(
             "subnet {text:?} works only with Calico and the type host-local. Keep host-local, and let ipamd give each Node \
@@ -70,7 +71,8 @@ pub(super) fn usable_address_bounds(subnet: Prefix) -> (Address, Address) {
 }
 
 impl RawRange {
-    /// The range. If it names no gateway and its subnet contains `top_gateway`, that is its gateway.
+    /// Converts the raw range to a validated range. If the range names no gateway and its subnet contains
+    /// `top_gateway`, that address becomes its gateway.
     pub(crate) fn to_range_with_gateway(
         &self,
         top_gateway: Option<Address>,
@@ -104,7 +106,7 @@ impl RawRange {
                 Err(format!("{field} {address} not in network {subnet}"))
             }
         };
-        // It may be a router outside of the subnet.
+        // The gateway need not lie in the subnet, because it may be a router outside it.
         let gateway = stated("gateway", &self.gateway)?.unwrap_or(first);
         if Family::of(gateway) != subnet.family() {
             return Err(format!(

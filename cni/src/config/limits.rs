@@ -1,6 +1,7 @@
-//! The top-level `exclude` of `ipam`, and top-level range bounds and a gateway without a `subnet` or `range`.
+//! Applies the limits at the top level of `ipam`: `exclude`, and any range bounds or gateway that belong to no `subnet`
+//! or `range`.
 //!
-//! They apply to all ranges or pools of the network.
+//! These limits apply to all ranges or pools of the network.
 
 use ipam_types::prefix::{Address, Family, Prefix};
 
@@ -69,7 +70,8 @@ impl TopLevelRangeLimits {
             .filter(|gateway| Family::of(*gateway) == family)
     }
 
-    /// The addresses that a named pool may give, in the family of `address`.
+    /// Returns the range of addresses that a pod may get from a pool in `ipam.pools`: the whole address family of
+    /// `address`, narrowed by the top-level bounds and exclusions.
     pub(crate) fn allowed_range_for_named_pool(&self, address: Address) -> SubnetRange {
         let all = Prefix::around(address, 0).expect("0 is a prefix length");
         let mut range = SubnetRange {

@@ -56,10 +56,11 @@ pub(crate) struct ConnectionConfig {
     /// `nodeName`, if it is configured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) node_name: Option<String>,
-    /// Claims are owned by the pod instead of the host, so that pods keep their addresses.
+    /// Whether claims are owned by the pod instead of the host, so that a pod keeps its addresses (`ipam.sticky`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) sticky: bool,
-    /// The keys that follow `ipam-cni install`. 0.4.0 did not record them.
+    /// The keys whose values come from the defaults that `ipam-cni install` saves, and so change with those defaults.
+    /// `None` in settings saved by 0.4.0, which did not record the keys.
     #[serde(default)]
     pub(crate) installed_keys: Option<Vec<String>>,
 }
@@ -84,7 +85,8 @@ pub(crate) struct ValidAttachment {
 }
 
 impl CniConfig {
-    /// Reads the name and the version.
+    /// Parses the network's name and CNI version, and adds the installed defaults to `ipam`. The other keys are parsed
+    /// later.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, CniError> {
         let top_level: Map<String, Value> = serde_json::from_slice(bytes).map_err(|error| {
             let message =
@@ -113,8 +115,8 @@ impl CniConfig {
         })
     }
 
-    /// The configuration of the plugin that uses ipam-cni, from a configuration or a configuration list. `runtime_config`
-    /// has the runtime's capability arguments.
+    /// Parses a configuration or a configuration list, and returns the configuration of the plugin that uses ipam-cni.
+    /// `runtime_config` has the runtime's capability arguments.
     pub(crate) fn from_conf_or_conflist(
         bytes: &[u8],
         runtime_config: Value,
@@ -137,7 +139,8 @@ impl CniConfig {
         if plugin["capabilities"]["ipRanges"] == true && runtime_config.is_object() {
             plugin["runtimeConfig"] = runtime_config;
         }
-        // Callers need the pools only, and may not see the host's files.
+        // Drop `resolvConf`, so that the file is not read. Callers need only the pools, and may not see the host's
+        // files.
         plugin["ipam"]["resolvConf"] = Value::Null;
         Self::parse(plugin.to_string().as_bytes())
     }
@@ -198,15 +201,16 @@ impl CniConfig {
         }))
     }
 
-    /// The attachments that GC must keep. A missing list is an error, because an empty one frees everything.
+    /// Parses the list of attachments that GC must keep. A missing list is an error, because treating it as empty would
+    /// free every address.
     pub(crate) fn parse_valid_attachments(&mut self) -> Result<Vec<ValidAttachment>, CniError> {
         const VALID_ATTACHMENTS_KEY: &str = "cni.dev/valid-attachments";
-        // Go serializes a nil slice as `null`.
+        // Treat `null` as an empty list, because Go serializes a nil slice as `null`.
         if self.top_level.is_null(VALID_ATTACHMENTS_KEY) {
             return Ok(Vec::new());
         }
         let named = self.top_level.take(VALID_ATTACHMENTS_KEY)?;
-        // libcni's own earlier spelling.
+        // Also accept `cni.dev/attachments`, the name that earlier versions of libcni used.
         let named = named.or(self.top_level.take("cni.dev/attachments")?);
         named.ok_or_else(|| {
             CniError::invalid_config(format!(
@@ -215,7 +219,7 @@ impl CniConfig {
         })
     }
 
-    /// `prevResult`, for CHECK.
+    /// Parses `prevResult`, the result of ADD that the runtime passes to CHECK.
     pub(crate) fn parse_prev_result(&mut self) -> Result<PrevResult, CniError> {
         self.top_level.take("prevResult")?.ok_or_else(|| {
             CniError::invalid_config("prevResult is missing: CHECK requires the result of ADD")

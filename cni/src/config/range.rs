@@ -20,7 +20,8 @@ pub(crate) struct SubnetRange {
     pub(crate) first: Address,
     pub(crate) last: Address,
     pub(crate) gateway: Option<Address>,
-    /// The gateway is from the top of `ipam`, which 0.2.0 ignored here: an existing pool keeps its own.
+    /// Whether an existing pool's gateway takes precedence over `gateway`. True if `gateway` comes from the top level
+    /// of `ipam`, which 0.2.0 ignored for host-local ranges.
     pub(crate) prefers_pool_gateway: bool,
     /// Excluded ranges as inclusive (first, last) pairs, in any order. The gateway is excluded too.
     pub(crate) exclude: Vec<(Address, Address)>,
@@ -118,7 +119,7 @@ pub(crate) fn gateways_in_subnet(set: &[SubnetRange], subnet: Prefix) -> BTreeSe
     ranges.filter_map(|range| range.gateway).collect()
 }
 
-/// The ranges of a set, for messages.
+/// Formats the ranges of a set for a message, as `FIRST-LAST,FIRST-LAST`.
 pub(crate) fn describe_range_set(set: &[SubnetRange]) -> String {
     let ranges: Vec<String> = set.iter().map(ToString::to_string).collect();
     ranges.join(",")

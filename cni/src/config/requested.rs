@@ -9,7 +9,8 @@ use super::fields::JsonFieldReader;
 use super::host_local::parse_address;
 use crate::failure::{CniError, CniErrorCode};
 
-/// The requested addresses. `IP=` counts only if the other two are empty.
+/// Parses the addresses that the pod requests. `IP=` in `CNI_ARGS` is used only if `runtimeConfig.ips` and
+/// `args.cni.ips` are both empty.
 pub(super) fn parse_requested_addresses(
     runtime: &mut JsonFieldReader,
     whole: &mut JsonFieldReader,

@@ -12,7 +12,8 @@ use crate::failure::CniError;
 
 /// The space of networks that have `enable_overlapping_ranges: true` and no `network_name`.
 const DEFAULT_SHARED_SPACE: &str = "cni";
-/// Leaves room for the subnet in a pool's name.
+/// The longest `network_name` that is used as it is in a space's name; a longer one is hashed. The limit leaves room
+/// for the subnet in a pool's name.
 const NETWORK_NAME_BYTES_MAX: usize = 200;
 
 /// whereabouts' keys that decide which pools the ranges use.
@@ -35,16 +36,17 @@ pub(crate) struct SubnetPoolSpec {
     pub(crate) shared_space: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) slice: Option<u8>,
-    /// Slices in which the ranges allow no address.
+    /// The parts of the subnet, each of one or more whole slices, in which the configured ranges allow no address. The
+    /// pool excludes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unused: Vec<Cidr>,
-    /// Its position in its range set.
+    /// The subnet's position in its range set, which sets the pool's priority.
     #[serde(default)]
     pub(crate) position: u16,
 }
 
 impl SubnetPoolSpec {
-    /// In the network's own space, without slices.
+    /// Returns the settings for a pool in the network's own space, without per-host slices.
     pub(crate) fn in_own_space(cidr: Prefix, gateway: Option<Address>) -> Self {
         Self {
             cidr: Cidr(cidr),
@@ -108,7 +110,8 @@ impl WhereaboutsPoolSettings {
         subnets
     }
 
-    /// The slice length, if the subnet can be divided by it.
+    /// Returns the prefix length of `node_slice_size`, or `None` if it is unset or the subnet cannot be divided into
+    /// slices of that length.
     pub(crate) fn slice_prefix_length(&self, subnet: Prefix) -> Option<u8> {
         let lengths = subnet.length()..=subnet.family().bits();
         self.slice.filter(|slice| lengths.contains(slice))

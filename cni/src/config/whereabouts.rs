@@ -34,7 +34,7 @@ pub(crate) struct RawRange {
     pub(crate) range_start: Option<String>,
     pub(crate) range_end: Option<String>,
     pub(crate) exclude: Vec<String>,
-    /// Replaces the gateway at the top of `ipam`.
+    /// The range's own gateway, which overrides the gateway at the top level of `ipam`.
     pub(crate) gateway: Option<String>,
 }
 
@@ -52,7 +52,7 @@ impl RawRange {
         })
     }
 
-    /// An entry of `ipRanges`. It may spell its bounds as host-local does.
+    /// Parses an entry of `ipRanges`. Also accepts host-local's names for the bounds, `rangeStart` and `rangeEnd`.
     pub(super) fn from_ip_ranges_entry(mut fields: JsonFieldReader) -> Result<Self, CniError> {
         let written = Self::take(&mut fields)?;
         let written = Self {

@@ -24,7 +24,8 @@ pub(crate) fn load_or_create_host_id(state_dir: &Path) -> Result<String, CniErro
     let own = state_dir.join(format!(".machine-{generated}"));
     let made = write_atomically_with_mode(&own, generated.as_bytes(), 0o644, true).and_then(|()| {
         match fs::hard_link(&own, &path) {
-            // The file exists: it is corrupt, or a concurrent call has created it.
+            // The ID file already exists. Replace it if it is corrupt, and keep it if a concurrent call has just
+            // created it.
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && known().is_none() => {
                 fs::rename(&own, &path)
             }

@@ -87,7 +87,7 @@ impl NetworkStateDir {
 
     /// Removes an attachment's record.
     pub(crate) fn remove_record(&self, attachment: &Attachment) {
-        // A leftover record is harmless, because its generations are no longer valid.
+        // Ignore a failure. A leftover record is harmless, because its claims' generations are no longer valid.
         drop(fs::remove_file(self.record_file(attachment)));
     }
 
@@ -117,7 +117,8 @@ impl NetworkStateDir {
         drop(fs::remove_file(self.pending_delete_file(attachment)));
     }
 
-    /// Locks the queue of DELs, so that no process releases a claim that another has just created again.
+    /// Locks the queue of DELs, so that no process releases a claim that another process has just created again.
+    /// Returns `None` if `wait` is false and another process has the lock.
     pub(crate) fn lock_delete_queue(&self, wait: bool) -> io::Result<Option<File>> {
         fs::create_dir_all(&self.dir)?;
         let file = File::create(self.dir.join("lock"))?;
@@ -133,14 +134,16 @@ impl NetworkStateDir {
         }
     }
 
-    /// Keeps the agent from recovering or rewriting a record during a call. After `wait_max` the call continues without
-    /// the lock: a stuck agent must not block pods.
+    /// Takes the shared lock of the records, which keeps the agent from recovering or rewriting a record during a CNI
+    /// call. Returns `None` after `wait_max`, and the call then continues without the lock: a stuck agent must not
+    /// block pods.
     pub(crate) async fn lock_shared_for_call(&self, wait_max: Duration) -> Option<File> {
         self.lock_records(FlockOperation::NonBlockingLockShared, wait_max)
             .await
     }
 
-    /// Waits until no call is running in this network, and keeps new ones waiting.
+    /// Takes the exclusive lock of the records: waits until no CNI call is running in this network, and keeps new calls
+    /// waiting. Returns `None` if it has no lock after `wait_max`.
     pub(crate) async fn lock_out_plugin_calls(&self, wait_max: Duration) -> Option<File> {
         self.lock_records(FlockOperation::NonBlockingLockExclusive, wait_max)
             .await
@@ -209,14 +212,15 @@ impl NetworkStateDir {
     }
 }
 
-/// Unambiguous, because a container ID cannot contain `:`.
+/// Returns the name of an attachment's record file, `CONTAINER:INTERFACE`. The name is unambiguous, because a container
+/// ID cannot contain `:`.
 fn attachment_file_name(attachment: &Attachment) -> String {
     format!("{}:{}", attachment.container, attachment.interface)
 }
 
 fn read_records_in_dir(dir: &Path) -> Vec<AttachmentRecord> {
     let listed = fs::read_dir(dir).into_iter().flatten().flatten();
-    // Temporary files start with a dot.
+    // Skip temporary files, whose names start with a dot.
     let files = listed.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
     let mut records: Vec<AttachmentRecord> = files
         .filter_map(|entry| AttachmentRecord::read(&entry.path()))

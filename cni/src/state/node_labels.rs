@@ -23,8 +23,8 @@ const WRITER_HINT: &str = "On Kubernetes, `ipam-kube agent` writes the file whil
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct NodeLabelsFile {
-    /// The boot during which the labels were read. A host that was switched off may have moved to another rack, so the
-    /// labels end with that boot. `None` in a file that an operator wrote, which stays valid.
+    /// The ID of the boot during which the labels were read. They are valid only for that boot, because a host that was
+    /// switched off may have moved to another rack. `None` in a file that an operator wrote, which stays valid.
     boot_id: Option<String>,
     labels: Labels,
 }

@@ -13,26 +13,26 @@ use crate::call::Attachment;
 use crate::config::addresses::AddressOrigin;
 use crate::result::subnet_of;
 
-/// An attachment, and the network namespace in which it holds its addresses.
+/// What a host stores about one attachment: its network namespace, its claims, and the routes that ADD returned.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AttachmentRecord {
     pub(crate) container: String,
     pub(crate) interface: String,
-    /// The path of its network namespace.
+    /// The path of the attachment's network namespace.
     #[serde(default)]
     pub(crate) namespace: String,
-    /// Device and inode of the directory that had the namespace.
+    /// The device and inode number of the directory in which ADD saw the network namespace. `None` if they are unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) namespace_folder: Option<(u64, u64)>,
     /// The boot ID at the time of the ADD. No namespace survives a reboot.
     #[serde(default)]
     pub(crate) boot: String,
-    /// The owner of its claims.
+    /// The owner of the attachment's claims.
     pub(crate) owner: String,
-    /// The labels of its claims. 0.2.0 did not record them.
+    /// The labels of the attachment's claims. Empty in a record from 0.2.0, which did not store them.
     #[serde(default)]
     pub(crate) labels: BTreeMap<String, String>,
-    /// Its claims. Empty if they are not known on this host.
+    /// The attachment's claims. Empty if they are not known on this host.
     #[serde(default)]
     pub(crate) claims: Vec<ClaimRecord>,
     /// The routes in the result of ADD. 0.5.0 did not record them.
@@ -45,10 +45,10 @@ pub(crate) struct AttachmentRecord {
 pub(crate) struct ClaimRecord {
     pub(crate) name: String,
     pub(crate) generation: u64,
-    /// With the prefix length of its pool's subnet.
+    /// The claim's address, with the prefix length of its pool's subnet, such as `10.0.0.5/24`.
     #[serde(default)]
     pub(crate) address: String,
-    /// 0.2.0 did not record it.
+    /// The pool or range that the address came from. `None` if it is unknown, as in a record from 0.2.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) origin: Option<AddressOrigin>,
     /// The gateway in the result of ADD. 0.4.0 did not record it.
@@ -68,7 +68,8 @@ impl ClaimRecord {
     }
 }
 
-/// Device and inode of the directory of a namespace that exists now. The directories in `/proc` end with their processes.
+/// Returns the device and inode number of the directory that contains a network namespace. Returns `None` if the
+/// namespace does not exist, or is under `/proc`, whose directories disappear with their processes.
 pub(crate) fn namespace_dir_inode(namespace: &str) -> Option<(u64, u64)> {
     let path = Path::new(namespace);
     if path.starts_with("/proc") || !path.exists() {
@@ -83,7 +84,7 @@ fn parent_dir_inode(path: &Path) -> Option<(u64, u64)> {
 }
 
 impl AttachmentRecord {
-    /// An attachment of which only the owner is known.
+    /// Creates a record that has only the attachment and the owner of its claims.
     pub(crate) fn new(attachment: &Attachment, owner: String) -> Self {
         Self {
             container: attachment.container.clone(),
@@ -104,7 +105,8 @@ impl AttachmentRecord {
         self.claims.iter().find(is_same)?.origin.clone()
     }
 
-    /// This process sees the directory that ADD saw, and the namespace is no longer in it.
+    /// Whether the network namespace is certainly gone: this process sees the same directory that ADD saw, and the
+    /// namespace is no longer in it.
     pub(crate) fn is_namespace_removed(&self) -> bool {
         let path = Path::new(&self.namespace);
         self.namespace_folder.is_some()
@@ -119,7 +121,7 @@ impl AttachmentRecord {
         serde_json::from_slice(&text).ok()
     }
 
-    /// Names its pod, or else its container, for a message.
+    /// Names the attachment's pod for a message, or its container if the pod is unknown.
     pub(crate) fn describe_pod(&self) -> String {
         match (self.labels.get("namespace"), self.labels.get("pod")) {
             (Some(namespace), Some(pod)) => format!("pod {namespace}/{pod}"),

@@ -6,7 +6,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// A file system.
+/// The file system operations that this crate needs.
 pub(crate) trait Disk: Debug + Send + Sync {
     /// Creates a directory and its parents, unless they exist. Only the owner can read them.
     fn create_dir(&self, dir: &Path) -> io::Result<()>;
@@ -32,7 +32,8 @@ pub(crate) trait Disk: Debug + Send + Sync {
 
 /// A file that only grows.
 pub(crate) trait AppendFile: Debug + Send + Sync {
-    /// Writes and syncs the bytes. After an error, they may be readable although they never reach the disk.
+    /// Appends the bytes to the file and syncs it. After an error, the bytes may be readable although they never reach
+    /// the disk.
     fn append_durably(&mut self, bytes: &[u8]) -> io::Result<()>;
 }
 
@@ -52,7 +53,8 @@ impl Disk for RealDisk {
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn AppendFile>> {
-        // In append mode, a write cannot hide a truncation by leaving a hole.
+        // Open the file in append mode. Otherwise a write after another program has truncated the file would leave a
+        // hole and restore the expected length, which would hide the truncation.
         Ok(Box::new(
             private_file().append(true).create_new(true).open(path)?,
         ))
@@ -90,7 +92,8 @@ impl AppendFile for File {
     }
 }
 
-/// A log has all allocations and the hashes of tokens.
+/// Returns the options to write a file that only its owner can read. A backup is private because it contains all
+/// allocations and the hashes of tokens.
 fn private_file() -> fs::OpenOptions {
     let mut options = File::options();
     options.write(true).mode(0o600);

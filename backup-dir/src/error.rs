@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 /// Why a backup directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupDirError {
-    /// The operating system failed.
+    /// A file system call failed.
     #[error("cannot {action} {}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed, as a verb for the message, such as `read`.
         action: &'static str,
-        /// On what.
+        /// The file or directory on which the operation failed.
         path: PathBuf,
         /// The operating system's error.
         source: io::Error,
     },
-    /// Another process has the lock.
+    /// Another process has the lock on this subdirectory of a backup directory.
     #[error("another 'ipamctl cluster backup --follow' is writing to {}", .0.display())]
     Locked(PathBuf),
     /// A log file has an unknown format.

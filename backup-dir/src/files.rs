@@ -12,27 +12,31 @@ const CLUSTER_PREFIX: &str = "cluster-";
 pub(crate) const LOCK_NAME: &str = "lock";
 pub(crate) const PARTIAL_NAME: &str = "full.part";
 
-/// A file of a cluster's subdirectory. Files sort from the oldest to the newest.
+/// A full backup or log file in a cluster's subdirectory. Files sort from the oldest to the newest.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BackupFile {
-    /// The file's timeline, named by the Unix time of its beginning: in milliseconds, or in seconds for a follower of 0.6.0.
+    /// The ID of the file's timeline (a log without a gap): the Unix time at which the timeline began, in milliseconds.
+    /// A backup follower of release 0.6.0 used seconds.
     pub timeline: u64,
-    /// The last entry in a full backup, or the one before a log file.
+    /// For a full backup, the index of the last Raft entry that it includes. For a log file, the index before its first
+    /// entry.
     pub index: u64,
-    /// The last mark before it was begun.
+    /// The backup's last mark when the file was begun: the Unix time, in milliseconds, up to which the backup was
+    /// complete.
     pub at_ms: u64,
-    /// What it contains.
+    /// Whether the file is a full backup or a log file.
     pub kind: FileKind,
-    /// Where it is.
+    /// The file's path, including the cluster's subdirectory.
     pub path: PathBuf,
 }
 
 /// What a file contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FileKind {
-    /// An ordinary backup. Its name does not end in `.backup`, by which nightly backups are found and pruned.
+    /// An ordinary backup of the whole state. Its extension is `.full`, because files that end in `.backup` are treated
+    /// as nightly backups and pruned.
     Full,
-    /// Frames.
+    /// A log file: a sequence of frames with Raft entries.
     Log,
 }
 
@@ -63,7 +67,8 @@ impl BackupFile {
         let mut kinds = [FileKind::Full, FileKind::Log].into_iter();
         let (timeline, rest) = stem.split_once('-')?;
         let (index, time) = rest.split_once('-')?;
-        // The parser of this ISO 8601 form reads fractions as floats, which can lose a millisecond.
+        // Parse the milliseconds separately. The parser of this ISO 8601 format reads fractions as floats, which can
+        // lose a millisecond.
         let (seconds, ms) = time.strip_suffix('Z')?.split_once('.')?;
         let seconds: Time = format!("{seconds}Z").parse().ok()?;
         Some(Self {
@@ -75,12 +80,13 @@ impl BackupFile {
         })
     }
 
-    /// Whether it is a full backup.
+    /// Whether this file is a full backup.
     pub fn is_full(&self) -> bool {
         self.kind == FileKind::Full
     }
 
-    /// The log files that continue this full backup. The first may begin before it.
+    /// Returns the log files among `files` that continue this full backup. The first log file may begin before the full
+    /// backup.
     pub(crate) fn logs<'a>(&self, files: &'a [Self]) -> Vec<&'a Self> {
         let is_log = |file: &&Self| !file.is_full() && file.timeline == self.timeline;
         let mut logs: Vec<&Self> = files.iter().filter(is_log).collect();
@@ -91,7 +97,7 @@ impl BackupFile {
 /// The full backups and log files in a cluster's subdirectory, in order.
 ///
 /// # Errors
-/// It cannot be read.
+/// The directory cannot be read.
 pub fn list_files(dir: &Path) -> Result<Vec<BackupFile>, BackupDirError> {
     list_files_on(&RealDisk, dir)
 }
@@ -106,10 +112,10 @@ pub(crate) fn list_files_on(
     Ok(files)
 }
 
-/// Everything in a directory except the files of a follower, in order.
+/// Returns the sorted paths of all entries of `dir` that a backup follower did not write.
 ///
 /// # Errors
-/// It cannot be read.
+/// The directory cannot be read.
 pub fn list_other_paths(dir: &Path) -> Result<Vec<PathBuf>, BackupDirError> {
     let mut paths = list_paths(dir)?;
     paths.retain(|path| {
@@ -120,7 +126,7 @@ pub fn list_other_paths(dir: &Path) -> Result<Vec<PathBuf>, BackupDirError> {
     Ok(paths)
 }
 
-/// A file that exists only with another end of its name, such as `.log.gz`. A replay would miss it.
+/// Finds a backup file that exists only with a changed extension, such as `.log.gz`. A replay would miss that file.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -168,7 +174,7 @@ fn list_paths(dir: &Path) -> Result<Vec<PathBuf>, BackupDirError> {
 /// Whether a full backup ends with the CRC-32C of all its other bytes.
 ///
 /// # Errors
-/// It cannot be read.
+/// The file cannot be read.
 pub fn has_valid_checksum(path: &Path) -> Result<bool, BackupDirError> {
     has_valid_checksum_on(&RealDisk, path)
 }

@@ -5,27 +5,28 @@
 //! body    version 1 | cluster ID 16 | after 8 | last 8 | checksum of the last entry 4 | mark 8 | entries
 //! ```
 
-/// It is not UTF-8, so users' text in an entry cannot look like a frame.
+/// The first bytes of every frame. They are not valid UTF-8, so users' text in an entry cannot look like a frame.
 const MAGIC: [u8; 4] = *b"\xffLOG";
 const VERSION: u8 = 1;
-/// The size of a body without entries.
+/// The size of a frame's body without its entries.
 const FIELDS_BYTES: usize = 45;
-/// The magic and the body size.
+/// The size of the two fields before a frame's body: the magic and the body size.
 const PREFIX_BYTES: usize = 8;
 const CHECKSUM_BYTES: usize = 4;
 
-/// Consecutive committed entries, possibly none, and optionally a mark.
+/// Consecutive committed Raft entries, possibly none, and optionally a *mark*: a time up to which the log is complete.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Frame {
-    /// The cluster that committed them.
+    /// The ID of the cluster that committed the entries.
     pub cluster_id: u128,
-    /// The index before the first entry.
+    /// The Raft log index before the frame's first entry.
     pub after: u64,
     /// The index of the last entry; `after` if there is none.
     pub last: u64,
-    /// Identifies entry `last`, so that a node can tell whether it has the same log. 0 if unknown.
+    /// A checksum of the entry at index `last`, by which a node can tell whether it has the same log. 0 if unknown.
     pub last_checksum: u32,
-    /// The log up to `last` has every write that was acknowledged before this Unix time.
+    /// The frame's mark, if it has one: a Unix time in milliseconds. The log up to `last` has every write that was
+    /// acknowledged before that time.
     pub mark_ms: Option<u64>,
     /// The entries, as the node has encoded them.
     pub entries: Vec<u8>,
@@ -34,16 +35,16 @@ pub struct Frame {
 /// Why bytes do not begin with a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// They are torn or damaged.
+    /// The frame is incomplete or damaged.
     #[error("its checksum does not match")]
     Invalid,
-    /// They are intact, and have another version.
+    /// The frame is intact, but has a format version that this binary does not know.
     #[error("it has the format of a newer release")]
     NewerFormat,
 }
 
 impl Frame {
-    /// Its bytes.
+    /// Encodes the frame as bytes.
     ///
     /// # Panics
     /// If the entries take 4 GiB.
@@ -64,10 +65,10 @@ impl Frame {
         bytes
     }
 
-    /// The frame at the start of `bytes`, and its size.
+    /// Decodes the frame at the start of `bytes`. Returns the frame and its encoded size.
     ///
     /// # Errors
-    /// There is none that this binary can read.
+    /// `bytes` does not begin with a frame that this binary can read.
     pub fn decode(bytes: &[u8]) -> Result<(Self, usize), FrameError> {
         let mut rest = bytes.strip_prefix(&MAGIC).ok_or(FrameError::Invalid)?;
         let size = u32::from_le_bytes(take(&mut rest)?) as usize;
@@ -90,7 +91,8 @@ impl Frame {
     }
 }
 
-/// Whether the bytes can be the start of a frame, of which a crash has left any part unwritten.
+/// Whether `bytes` can be the start of a frame that a crash left partly unwritten: each of the first bytes matches the
+/// magic or is zero.
 pub(crate) fn can_begin_frame(bytes: &[u8]) -> bool {
     let mut pairs = bytes.iter().zip(MAGIC);
     pairs.all(|(byte, expected)| [expected, 0].contains(byte))

@@ -8,31 +8,34 @@ use crate::error::{BackupDirError, io_error};
 use crate::files::{BackupFile, has_valid_checksum};
 use crate::frame::{Frame, FrameError, can_begin_frame};
 
-/// The frames that continue a full backup without a gap. It holds one file in memory.
+/// Reads the frames that continue a full backup, up to the first gap in the log. Holds one log file in memory at a
+/// time.
 #[derive(Debug)]
 pub struct LogReader<'a> {
     disk: &'a dyn Disk,
-    /// `None` accepts the frames of any cluster.
+    /// The cluster to which the frames must belong. `None` accepts the frames of any cluster.
     cluster_id: Option<u128>,
     unread: VecDeque<&'a BackupFile>,
     /// The file that is being read.
     pub(crate) path: &'a Path,
     bytes: Vec<u8>,
     offset: usize,
-    /// The last entry so far.
+    /// The index of the last Raft entry read so far.
     pub index: u64,
-    /// The last mark so far. An earlier mark with a later time came from a wrong clock.
+    /// The last mark read so far: the Unix time up to which the log is complete. If an earlier mark had a later time,
+    /// that mark came from a wrong clock.
     pub mark_ms: u64,
-    /// The damage so far, as clauses. The reader continues after damage that has cost no entry.
+    /// A description of each piece of damage found so far, for use in a message. The reader continues after damage that
+    /// has lost no entry.
     pub damage: Vec<String>,
-    /// Reading has stopped, although the cluster had further entries.
+    /// Whether reading has stopped at a gap in the log, although the cluster had further entries.
     pub has_gap: bool,
     /// The size of the torn frame at the end of the last file.
     pub torn_bytes: usize,
 }
 
 impl<'a> LogReader<'a> {
-    /// Starts after `full`, which is one of `files`.
+    /// Creates a reader of the log after the full backup `full`, which is one of `files`.
     pub fn new(files: &'a [BackupFile], full: &'a BackupFile, cluster_id: u128) -> Self {
         Self::on(&RealDisk, files, full, Some(cluster_id)).with_overlapping_logs(files, full)
     }
@@ -58,7 +61,8 @@ impl<'a> LogReader<'a> {
         }
     }
 
-    /// Also reads the earlier log files that reach beyond `full`. They exist if two followers have written the same timeline.
+    /// Makes the reader also read the earlier log files that have entries after `full`. Such files exist if two backup
+    /// followers have written the same timeline.
     pub(crate) fn with_overlapping_logs(
         mut self,
         files: &'a [BackupFile],
@@ -73,7 +77,8 @@ impl<'a> LogReader<'a> {
         self
     }
 
-    /// The next frame, whose first entries may be known already. `None` at the end, or at a gap.
+    /// Returns the next frame, whose first entries may repeat entries that were already read. Returns `None` at the end
+    /// of the log, or at a gap.
     ///
     /// # Errors
     /// A file cannot be read.
@@ -118,7 +123,7 @@ impl<'a> LogReader<'a> {
         Ok(None)
     }
 
-    /// The next valid frame of this file, with its offset.
+    /// Returns the offset and content of the next valid frame in the current log file, skipping invalid bytes.
     fn find_frame(&mut self) -> Result<Option<(usize, Frame)>, BackupDirError> {
         for start in self.offset..self.bytes.len() {
             match Frame::decode(&self.bytes[start..]) {
@@ -147,7 +152,7 @@ impl<'a> LogReader<'a> {
     }
 }
 
-/// The highest entry that a file shows the cluster to have committed, even if the file is damaged or follows a gap.
+/// Returns the highest Raft index that `file` shows to be committed, even if the file is damaged or follows a gap.
 pub fn last_index_in(file: &BackupFile) -> u64 {
     find_last_index(&RealDisk, file)
 }
@@ -162,7 +167,7 @@ fn find_last_index(disk: &dyn Disk, file: &BackupFile) -> u64 {
     last.map_or(file.index, |(frame, _)| frame.last)
 }
 
-/// Checks every full backup of a cluster, and the log that follows it. Returns the damage, as clauses.
+/// Checks every full backup of a cluster, and the log that follows it. Returns a description of each piece of damage.
 ///
 /// # Errors
 /// A file cannot be read.

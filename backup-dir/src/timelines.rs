@@ -1,5 +1,5 @@
-//! Finds the timeline that reaches furthest. With one follower that is the newest, but a directory can also have the copies of
-//! several followers.
+//! Finds the timeline (a log without a gap) that reaches furthest. If one backup follower wrote the directory, that is
+//! the newest timeline, but a directory can also have copies from several backup followers.
 
 use std::collections::BTreeSet;
 
@@ -14,16 +14,18 @@ struct TimelineEnd {
     timeline: u64,
     /// The time of the timeline's oldest full backup.
     began_ms: u64,
-    /// The last entry that can be read.
+    /// The index of the timeline's last readable entry.
     index: u64,
-    /// The last mark that can be read.
+    /// The timeline's last readable mark: the Unix time up to which its log is complete.
     mark_ms: u64,
 }
 
-/// The timeline with the highest last entry, and then the latest mark. `None` if no timeline has a full backup.
+/// Returns the ID of the timeline with the highest last entry; the latest mark breaks a tie. Returns `None` if no
+/// timeline has a full backup.
 ///
-/// A cluster whose disks were all rolled back uses its indexes again, so a timeline can have higher indexes than one that began
-/// after its end. For such a pair, `has_later_write(newer, older)` must compare the dates of their last entries.
+/// A cluster whose disks were all rolled back reuses its indexes, so an older timeline can have higher indexes than a
+/// newer timeline that began after it ended. For such a pair, the function calls `has_later_write(newer, older)`, which
+/// must return whether the last entry of `newer` has the later date.
 ///
 /// # Errors
 /// A file cannot be read.

@@ -15,14 +15,17 @@ use crate::files::{
 use crate::frame::Frame;
 use crate::reader::LogReader;
 
-/// A log file ends at this size. Object storage cannot append, so each copy uploads the newest file whole.
+/// The size at which the writer ends a log file and begins the next. Files are small because object storage cannot
+/// append, so each copy of the directory uploads the newest file whole.
 const LOG_FILE_BYTES: u64 = if cfg!(test) { 400 } else { 4 << 20 };
-/// A log that is shorter than this, or than its full backup, is not worth a new full backup.
+/// The minimum size at which the log since the last full backup triggers a new full backup. The log must also be larger
+/// than that backup.
 const LOG_BYTES_PER_FULL_MIN: u64 = 64 << 20;
-/// A log with more files than this gets a new full backup. Each restart adds a file, and each poll checks all of them.
+/// The number of files above which a log gets a new full backup. Each restart adds a file, and each poll checks all
+/// files.
 const LOG_FILES_PER_FULL_MAX: usize = 1_000;
 
-/// The only writer of a cluster's subdirectory. After an error, drop it and open another.
+/// The only writer of a cluster's subdirectory. After an error, drop the writer and open a new one.
 #[derive(Debug)]
 pub struct BackupWriter {
     disk: Arc<dyn Disk>,
@@ -35,11 +38,11 @@ pub struct BackupWriter {
 /// The end of the synced log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cursor {
-    /// The last entry.
+    /// The index of the last synced Raft entry.
     pub index: u64,
     /// See [`Frame::last_checksum`].
     pub checksum: u32,
-    /// The last mark.
+    /// The last synced mark: the Unix time, in milliseconds, up to which the log is complete.
     pub mark_ms: u64,
 }
 
@@ -66,7 +69,7 @@ impl BackupWriter {
     /// Creates and locks the cluster's subdirectory of `root`. The writer has no timeline yet.
     ///
     /// # Errors
-    /// It cannot be written, or has another writer.
+    /// The subdirectory cannot be written, or has another writer.
     pub fn open(root: &Path, cluster_id: u128) -> Result<Self, BackupDirError> {
         Self::open_on(Arc::new(RealDisk), root, cluster_id)
     }
@@ -84,7 +87,8 @@ impl BackupWriter {
             io::ErrorKind::WouldBlock => BackupDirError::Locked(dir.clone()),
             _ => io_error("write", &path)(error),
         })?;
-        // The previous writer may have stopped between the creation of a file or directory and the sync of its name.
+        // Sync both directories, because the previous writer may have stopped after it created a file or directory and
+        // before it synced the name.
         for synced in [&dir, root] {
             disk.sync_dir(synced).map_err(io_error("sync", synced))?;
         }
@@ -113,7 +117,8 @@ impl BackupWriter {
             .map_err(io_error("sync", &parent))
     }
 
-    /// Continues the newest timeline, if there is one, and prunes. Returns the damage that prevents that.
+    /// Continues the newest timeline, if there is one, and deletes the files that `keep_ms` does not need. If damage
+    /// keeps the timeline from being continued, returns a description of the damage.
     ///
     /// # Errors
     /// An I/O error.
@@ -122,7 +127,7 @@ impl BackupWriter {
             Ok(frame) => frame,
             Err(damage) => return Ok(Some(damage)),
         };
-        // Before the first write, so that a shorter `--keep-for` can free a full disk.
+        // Prune before the first write, so that a restart with a shorter `--keep-for` can free a full disk.
         self.prune(keep_ms)?;
         if let Some((frame, timeline)) = unconfirmed.zip(self.timeline.as_mut()) {
             timeline.cursor.index = frame.after;
@@ -131,7 +136,8 @@ impl BackupWriter {
         Ok(None)
     }
 
-    /// Reads the newest timeline. Returns its damage, or else its last frame, which may not be on the disk (invariant 6).
+    /// Reads the newest timeline. The inner result is a description of its damage, or else its last frame, which may
+    /// not be on the disk (invariant 6).
     pub(crate) fn load_timeline(
         &mut self,
     ) -> Result<Result<Option<Frame>, String>, BackupDirError> {
@@ -175,25 +181,27 @@ impl BackupWriter {
         Ok(Ok(last))
     }
 
-    /// The subdirectory.
+    /// The cluster's subdirectory, to which this writer writes.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// Its cluster.
+    /// The ID of the cluster whose backup is being written.
     pub fn cluster_id(&self) -> u128 {
         self.cluster_id
     }
 
-    /// Where the log continues; `None` if it needs a full backup first. Report its mark only after [`Self::check_files`].
+    /// The position at which the log continues, or `None` if the writer needs a full backup first. Report the cursor's
+    /// mark only after [`Self::check_files`] has succeeded.
     pub fn cursor(&self) -> Option<Cursor> {
         self.timeline.as_ref().map(|timeline| timeline.cursor)
     }
 
-    /// Checks that the files which a restore needs exist with their lengths. Appending succeeds without them, but keeps no backup.
+    /// Checks that the files which a restore needs exist and have the expected lengths. Appending would succeed even if
+    /// they were deleted, but the backup could not be restored.
     ///
     /// # Errors
-    /// What is wrong with a file, as a clause. The timeline has then ended, so the writer has no cursor.
+    /// A description of what is wrong with a file. The timeline has then ended, so the writer has no cursor.
     pub fn check_files(&mut self) -> Result<(), String> {
         let mut needed = self.timeline.iter().flat_map(|timeline| &timeline.needed);
         let checked = needed.try_for_each(|(file, expected)| {
@@ -252,7 +260,8 @@ impl BackupWriter {
         let bytes = frame.encode();
         let written = log.handle.append_durably(&bytes);
         if written.is_err() && log.bytes == 0 {
-            // On a full disk, each restart would leave another empty file.
+            // Remove the new file, whose first write failed. Otherwise each restart on a full disk would leave another
+            // empty file.
             disk.remove(&log.file.path).ok();
         }
         written.map_err(io_error("write", &log.file.path))?;
@@ -269,30 +278,32 @@ impl BackupWriter {
         Ok(())
     }
 
-    /// Whether the log has outgrown the newest full backup, or that is older than `interval_ms`.
+    /// Whether a new full backup is due: there is none, the log has outgrown the newest one, or that backup is older
+    /// than `interval_ms`.
     pub fn is_full_due(&self, interval_ms: u64) -> bool {
         self.timeline.as_ref().is_none_or(|timeline| {
             let full_bytes = timeline.needed[&timeline.full];
             timeline.bytes_since_full > full_bytes.max(LOG_BYTES_PER_FULL_MIN)
                 || timeline.needed.len() > LOG_FILES_PER_FULL_MAX
-                // A full backup that a wrong clock has dated in the future must not delay the next one.
+                // Use the absolute difference, so that a full backup that a wrong clock dated in the future does not
+                // delay the next backup.
                 || timeline.cursor.mark_ms.abs_diff(timeline.full.at_ms) > interval_ms
         })
     }
 
-    /// Where a full backup is written until it is whole.
+    /// The temporary path to which a full backup is written until it is complete.
     pub fn partial_path(&self) -> PathBuf {
         self.dir.join(PARTIAL_NAME)
     }
 
-    /// Adds the synced file at [`Self::partial_path`] as the state after entry `index`. `mark_ms` is a mark from before its
-    /// download, and `bytes` the length of the download.
+    /// Adds the synced file at [`Self::partial_path`] as a full backup of the state after entry `index`. `mark_ms` is a
+    /// mark from before the file's download, and `bytes` is the length of the download.
     ///
     /// # Errors
     /// An I/O error.
     ///
     /// # Panics
-    /// If the timeline has not reached that entry.
+    /// If the timeline has not reached entry `index`.
     pub fn add_full(&mut self, index: u64, mark_ms: u64, bytes: u64) -> Result<(), BackupDirError> {
         self.close_log()?;
         let disk = self.disk.as_ref();
@@ -300,7 +311,8 @@ impl BackupWriter {
             assert!(index <= timeline.cursor.index, "the log has reached it");
             timeline.full.timeline
         } else {
-            // Unlike a counter, a time differs between two followers, and sorts last if this directory is new and its copy is not.
+            // Use a time as the new timeline's ID. Unlike a counter, a time differs between two backup followers, and
+            // it still sorts last if this directory is new but is copied to a place that has older timelines.
             let newest = list_files_on(disk, &self.dir)?.pop();
             let newest = newest.map_or(0, |file| file.timeline);
             newest.saturating_add(1).max(mark_ms)
@@ -347,7 +359,8 @@ impl BackupWriter {
         let first_log = base.logs(&files).first().copied();
         let is_old = |file: &&BackupFile| *file < base && Some(*file) != first_log;
         let mut old: Vec<&BackupFile> = files.iter().filter(is_old).collect();
-        // After a crash, a full backup without its first log file would look damaged.
+        // Delete the full backups before the log files. Otherwise a crash could leave a full backup without its first
+        // log file, which would look like damage.
         old.sort_by_key(|file| file.kind);
         for file in &old {
             let removed = self.disk.remove(&file.path);
@@ -391,7 +404,8 @@ impl Timeline {
 
     fn create_log(&self, disk: &dyn Disk, dir: &Path) -> Result<OpenLog, BackupDirError> {
         let (id, index) = (self.full.timeline, self.cursor.index);
-        // The file must sort last, even if the previous file got no frame, or the clock was set back.
+        // Choose a time that makes the new file's name sort last, even if the previous file got no frame, or the clock
+        // was set back.
         let files = list_files_on(disk, dir)?.into_iter();
         let same = files.filter(|file| (file.timeline, file.index) == (id, index));
         let at_ms = same.fold(self.cursor.mark_ms, |ms, file| ms.max(file.at_ms + 1));

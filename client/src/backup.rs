@@ -14,9 +14,10 @@ use crate::request::Request;
 use crate::stream::StreamRequest;
 use crate::{Client, Consistency, Error};
 
-/// Timeout for the response headers. A node encodes the whole state before it responds; 0.2.0 also writes it to disk, slowly.
+/// Timeout for the response headers of a backup. It is long because a node encodes the whole state before it responds,
+/// and release 0.2.0 also writes the state to disk, slowly.
 const HEADERS_TIMEOUT: Duration = Duration::from_mins(10);
-/// Idle timeout of the download.
+/// How long the download of a backup waits for the next chunk.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(35);
 /// Timeout for the response headers of log entries.
 const LOG_HEADERS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -25,7 +26,7 @@ const LOG_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// While no node has responded with log entries, the next node is asked after this time. The earlier requests stay open, so
 /// that a distant node can still respond.
 const LOG_HEDGE_DELAY: Duration = Duration::from_millis(400);
-/// Maximum number of such additional requests in one call.
+/// Maximum number of additional (hedged) requests that one call for log entries sends while no node has responded.
 const LOG_HEDGES_MAX: usize = 9;
 
 /// The index of the endpoint that has responded, and its response.
@@ -57,7 +58,7 @@ impl Client {
     /// Downloads the committed log entries after a cursor, as one frame of a continuous backup.
     ///
     /// # Errors
-    /// `compacted` if the node's log does not continue there, or another [`Error`] if no node serves it.
+    /// `compacted` if the node's log does not continue at the cursor, or another [`Error`] if no node serves it.
     pub async fn backup_log_show(&self, cursor: Option<LogCursor>) -> Result<Vec<u8>, Error> {
         let is_linearizable = self.consistency == Consistency::Linearizable;
         let request = Request::get("/v1/cluster/backup/log".to_owned())
@@ -76,7 +77,8 @@ impl Client {
         Ok(frame)
     }
 
-    /// Asks the endpoint `first`, and while that is silent also the following ones. The first result counts.
+    /// Sends the request to the endpoint `first`. While no endpoint has responded, also sends it to the following
+    /// endpoints, at most `hedges` more times. Returns the first result.
     fn open_hedged<'a>(
         &'a self,
         request: &'a Request,
@@ -130,7 +132,8 @@ impl Backup {
         self.size
     }
 
-    /// Its cluster, and the index of its last log entry. `None` from a node that runs 0.5.0 or older.
+    /// The ID of the backup's cluster, and the index of the last log entry in the backup. `None` if the node runs 0.5.0
+    /// or older.
     pub fn position(&self) -> Option<(Hex128, u64)> {
         let header = |name| self.response.headers().get(name)?.to_str().ok();
         Some((

@@ -24,9 +24,9 @@ pub(crate) struct SharedClientState {
     /// Base URLs without a slash at the end.
     endpoints: Vec<String>,
     attempt_timeout: Duration,
-    /// The endpoint that answered last.
+    /// The index of the endpoint that responded last. The next call starts there.
     preferred: AtomicUsize,
-    /// The highest revision seen.
+    /// The highest revision in any response so far.
     revision: AtomicU64,
 }
 
@@ -54,7 +54,8 @@ impl SharedClientState {
             headers.insert(AUTHORIZATION, value);
         }
         let hops = if proxy.is_set() { 2 } else { 1 };
-        // Environment variables apply only through `proxy`.
+        // `no_proxy` makes reqwest ignore the proxy environment variables. They take effect only if the caller has read
+        // them into `proxy`.
         let mut http = reqwest::Client::builder()
             .no_proxy()
             .redirect(Policy::none())
@@ -174,14 +175,14 @@ impl SharedClientState {
 #[derive(Debug)]
 pub(crate) struct CallFailure {
     pub(crate) error: Error,
-    /// An earlier attempt may have been applied, so the error may be a consequence of that attempt.
+    /// Whether an earlier attempt may have been applied. If so, the error may be a consequence of that attempt.
     pub(crate) maybe_applied: bool,
     /// The endpoint of the last attempt.
     pub(crate) endpoint: String,
 }
 
 impl Client {
-    /// A read of the state.
+    /// Sends a request that reads the state, with the client's consistency level.
     pub(crate) async fn read<T: DeserializeOwned>(
         &self,
         request: Request,
@@ -196,7 +197,7 @@ impl Client {
         self.call(request).await
     }
 
-    /// A mutation of the state.
+    /// Sends a request that changes the state, or its dry run if the client is in dry-run mode.
     pub(crate) async fn mutate<T: DeserializeOwned>(
         &self,
         request: Request,
@@ -221,7 +222,7 @@ impl Client {
         request
     }
 
-    /// Any request.
+    /// Sends a request unchanged, with retries and failover, and parses the response.
     pub(crate) async fn call<T: DeserializeOwned>(
         &self,
         request: Request,
@@ -305,14 +306,14 @@ impl Client {
     }
 }
 
-/// Sleeps until that time. Skips the timer if it has passed, since even an elapsed timer costs up to a millisecond.
+/// Sleeps until `at`. Skips the timer if `at` has passed, since even an elapsed timer costs up to a millisecond.
 pub(crate) async fn sleep_until_if_future(at: Instant) {
     if at > Instant::now() {
         sleep_until(at).await;
     }
 }
 
-/// `Retry-After`, if it is a number of seconds.
+/// Returns the response's `Retry-After` header, if it is a number of seconds.
 pub(crate) fn parse_retry_after(response: &reqwest::Response) -> Option<Duration> {
     parse_numeric_header(response.headers(), RETRY_AFTER.as_str()).map(Duration::from_secs)
 }
@@ -321,7 +322,7 @@ fn parse_numeric_header(headers: &HeaderMap, name: &str) -> Option<u64> {
     headers.get(name)?.to_str().ok()?.parse().ok()
 }
 
-/// The URL without the slash at its end.
+/// Validates an endpoint's URL, and returns it without the trailing slash.
 fn parse_base_url(endpoint: &str) -> Result<String, InvalidOptions> {
     let refused = || InvalidOptions::Endpoint {
         endpoint: endpoint.to_owned(),

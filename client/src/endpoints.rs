@@ -28,7 +28,7 @@ struct EndpointBackoff {
 }
 
 impl EndpointSchedule {
-    /// A schedule in which all endpoints are due immediately; `count` is at least 1.
+    /// Creates a schedule in which all `count` endpoints are due immediately. `count` must be at least 1.
     pub(crate) fn new(count: usize, preferred: usize, now: Instant) -> Self {
         Self {
             preferred: preferred % count,
@@ -68,7 +68,7 @@ fn backoff(attempts: u32) -> Duration {
         .min(BACKOFF_MAX)
 }
 
-/// A random 50 to 100% of the duration, so that clients that failed together do not retry together.
+/// Returns a random 50 to 100% of `wait`, so that clients that failed together do not retry together.
 fn jittered(wait: Duration) -> Duration {
     wait.mul_f64(rand::rng().random_range(0.5..=1.0))
 }

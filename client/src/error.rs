@@ -6,7 +6,7 @@ use thiserror::Error;
 /// Why a call failed.
 #[derive(Debug, Error)]
 pub enum Error {
-    /// A node returned an error. If it is retryable, it was the last response before the deadline.
+    /// A node returned an error. A retryable error is returned only if it was the last response before the deadline.
     #[error("{0}")]
     Refused(Box<Problem>),
     /// No endpoint could be reached before the deadline; nothing was changed.
@@ -34,7 +34,7 @@ pub enum Error {
         "{endpoint} returned status {status} with a body that is not an ipamd response: {reason}"
     )]
     Unexpected {
-        /// The endpoint.
+        /// The endpoint that sent the unexpected response.
         endpoint: String,
         /// The HTTP status.
         status: u16,
@@ -61,7 +61,7 @@ impl Error {
         matches!(self, Self::Unreachable { source, .. } if is_tunnel_error(source))
     }
 
-    /// The code of that problem.
+    /// The error code in the problem document that a node returned, if any, such as `claim_not_found`.
     pub fn code(&self) -> Option<&str> {
         self.problem().map(|problem| problem.code.as_str())
     }
@@ -76,7 +76,7 @@ pub enum InvalidOptions {
     /// An endpoint is not an `http://` or `https://` URL without a path.
     #[error("the endpoint {endpoint:?} is not of the form http://host:port or https://host:port")]
     Endpoint {
-        /// As given.
+        /// The invalid endpoint, as the caller gave it.
         endpoint: String,
     },
     /// The token has characters that are invalid in an HTTP header.
@@ -103,7 +103,8 @@ pub(crate) enum AttemptFailure {
     Connection(reqwest::Error),
 }
 
-/// A node that answers with an unacceptable certificate was reached, so the message says that instead.
+/// Returns the message for a failed connection. If a node's certificate was refused, the message says so, instead of
+/// calling the node unreachable.
 fn describe_connection_error(error: &(dyn std::error::Error + 'static)) -> String {
     let causes = std::iter::successors(Some(error), |cause| cause.source());
     let cause = causes.last().map_or_default(ToString::to_string);
@@ -119,7 +120,8 @@ fn describe_connection_error(error: &(dyn std::error::Error + 'static)) -> Strin
     }
 }
 
-/// The HTTP library does not export this error's type.
+/// Whether the error comes from opening a tunnel through a proxy. Compares the message, because the HTTP library does
+/// not export the error's type.
 fn is_tunnel_error(error: &(dyn std::error::Error + 'static)) -> bool {
     let mut causes = std::iter::successors(Some(error), |&cause| cause.source());
     causes.any(|cause| cause.to_string().starts_with("tunnel error"))

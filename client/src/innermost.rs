@@ -32,7 +32,7 @@ pub async fn innermost_pools(
         let parent = child.parent.clone()?;
         Some((parent.tenant.unwrap_or_else(|| owner(child)), parent.name))
     };
-    // A pool cannot allocate the addresses of its child.
+    // Drop each pool whose child also contains the block, because a pool cannot allocate the addresses of its child.
     let parents: Vec<(String, String)> = pools.iter().filter_map(parent_of).collect();
     pools.retain(|pool| !parents.contains(&(owner(pool), pool.name.to_string())));
     Ok(pools)

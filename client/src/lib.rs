@@ -1,6 +1,6 @@
 //! A typed client for ipamd's HTTP API.
 //!
-// docs/guides/rust.md, which has another path in the published package.
+// Include docs/guides/rust.md. Cargo supplies the path, which differs in the published package.
 #![doc = include_str!(concat!("../", env!("CARGO_PKG_README")))]
 
 mod backup;
@@ -34,7 +34,7 @@ pub use pager::{Filter, Pager};
 pub use tls::Trust;
 pub use watch::Watch;
 
-/// A client. Cloning it is cheap; clones share connections and the remembered revision.
+/// A client of ipamd's HTTP API. Cloning it is cheap; clones share their connections and the highest revision seen.
 #[derive(Debug, Clone)]
 pub struct Client {
     shared: Arc<SharedClientState>,
@@ -48,7 +48,7 @@ pub struct Client {
 pub struct Answer<T> {
     /// The HTTP status: 201 if an object was created, otherwise 200.
     pub status: u16,
-    /// The revision of the state that it shows, if the server reported one.
+    /// The revision of the state that the response shows, if the server reported one.
     pub revision: Option<u64>,
     /// The response body.
     pub body: T,
@@ -125,7 +125,8 @@ impl Client {
         }
     }
 
-    /// The endpoint that last responded, or the first one if none has. A short-lived program can save it and start there next time.
+    /// The endpoint that last responded, or the first endpoint if none has. A short-lived program can save the endpoint
+    /// and start there next time.
     pub fn endpoint_answering(&self) -> &str {
         self.shared.endpoint(self.shared.preferred_endpoint())
     }

@@ -5,7 +5,8 @@ use std::time::Duration;
 /// The consistency level of reads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Consistency {
-    /// The responding node's own state, but never older than a revision that this client has seen.
+    /// The read sees the responding node's own state, but never a revision older than the highest that this client has
+    /// seen.
     #[default]
     Local,
     /// The read sees every write that was acknowledged before it began.

@@ -15,7 +15,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// No filters, and the first page.
+    /// Creates a filter that matches every item and selects the first page.
     pub fn new() -> Self {
         Self::default()
     }
@@ -49,9 +49,11 @@ impl Filter {
     }
 }
 
-/// A position in a list. [`claim_list`](crate::Client::claim_list) and [`pool_list`](crate::Client::pool_list) have examples.
+/// Reads a list page by page, and remembers the position. [`claim_list`](crate::Client::claim_list) and
+/// [`pool_list`](crate::Client::pool_list) have examples.
 ///
-/// Each page is a call of its own, with the client's deadline and consistency. So the pages may show different revisions.
+/// Each page is a call of its own, with the client's deadline and consistency. So the pages may show different
+/// revisions.
 #[derive(Debug, Clone)]
 pub struct Pager {
     filter: Filter,
@@ -83,7 +85,7 @@ impl Pager {
     /// Reads the next page with `list`, or returns `None` after the last. An empty page need not be the last.
     ///
     /// # Errors
-    /// That of `list`. The next call then asks for the same page.
+    /// The error that `list` returns. The next call then asks for the same page.
     pub async fn next<'a, T, F: Future<Output = Result<Answer<List<T>>, Error>>>(
         &'a mut self,
         list: impl FnOnce(&'a Filter) -> F,
@@ -101,7 +103,7 @@ impl Pager {
     /// Reads the items of all remaining pages with `list`.
     ///
     /// # Errors
-    /// The first of `list`.
+    /// The first error that `list` returns.
     pub async fn collect<T, F: Future<Output = Result<Answer<List<T>>, Error>>>(
         mut self,
         mut list: impl FnMut(Filter) -> F,

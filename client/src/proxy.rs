@@ -1,4 +1,5 @@
-//! Decides which requests go through a proxy. reqwest's own list of exceptions knows no ports.
+//! Decides which requests go through a proxy. reqwest's own list of exceptions (`NO_PROXY`) is not enough, because it
+//! does not support ports.
 
 use api::proxy::Proxy;
 use hyper_util::client::proxy::matcher::Matcher;
@@ -6,7 +7,7 @@ use hyper_util::client::proxy::matcher::Matcher;
 use crate::InvalidOptions;
 
 pub(crate) fn proxy_route(proxy: &Proxy) -> Result<reqwest::Proxy, InvalidOptions> {
-    // A custom route with an invalid URL would connect directly.
+    // Validate the proxy URLs first. If the custom route below returned an invalid URL, reqwest would connect directly.
     for url in proxy.http.iter().chain(&proxy.https) {
         reqwest::Proxy::all(url).map_err(|error| InvalidOptions::Http(error.without_url()))?;
     }
@@ -24,7 +25,7 @@ pub(crate) fn proxy_route(proxy: &Proxy) -> Result<reqwest::Proxy, InvalidOption
 
 fn is_exception(proxy: &Proxy, target: &str) -> bool {
     target.parse().is_ok_and(|target| {
-        // The matcher needs some proxy, but only its decision is used.
+        // The matcher needs a proxy URL, so give it a placeholder. Only its decision whether to use a proxy is read.
         let matcher = Matcher::builder().all("http://proxy.invalid");
         let matcher = matcher.no(proxy.exceptions_for(&target)).build_lossy();
         matcher.intercept(&target).is_none()

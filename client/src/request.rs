@@ -9,11 +9,11 @@ use crate::Error;
 /// Whether a request is safe to retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RetrySafety {
-    /// It changes nothing.
+    /// The request changes nothing.
     Read,
-    /// It carries its own name or generation: a repeat has the same outcome.
+    /// The request is a write that carries its own name or generation, so a retry has the same outcome.
     Repeatable,
-    /// A repeat could do harm.
+    /// The request is a write that could do harm if it were applied twice.
     NotRepeatable,
 }
 
@@ -41,7 +41,8 @@ impl Request {
         Self::new(Method::POST, path, safety)
     }
 
-    /// An edit as a merge patch. A retry could undo a concurrent edit.
+    /// Creates a `PATCH` request for a merge patch. The request is not safe to retry, because a retry could undo a
+    /// concurrent edit.
     pub(crate) fn patch(path: String) -> Self {
         Self::new(Method::PATCH, path, RetrySafety::NotRepeatable)
     }
@@ -82,7 +83,8 @@ impl Request {
         self
     }
 
-    /// Path and query string. Names and blocks need no encoding in a path.
+    /// Returns the URL's path and query string. Only the query is percent-encoded, since names and blocks need no
+    /// encoding in a path.
     pub(crate) fn path_and_query(&self) -> String {
         if self.query.is_empty() {
             return self.path.clone();

@@ -12,13 +12,13 @@ use crate::request::RetrySafety;
 /// The result of one attempt.
 #[derive(Debug)]
 pub(crate) enum AttemptResult {
-    /// A complete answer.
+    /// The endpoint sent a complete response, with any status.
     Answered {
         /// The HTTP status.
         status: u16,
-        /// `Retry-After`, if it is a number of seconds.
+        /// The response's `Retry-After` header, if it is a number of seconds.
         retry_after: Option<Duration>,
-        /// The body.
+        /// The response body.
         body: Bytes,
     },
     /// No connection: the request was not sent.
@@ -32,22 +32,22 @@ pub(crate) enum AttemptResult {
 pub(crate) enum RetryDecision {
     /// A successful response.
     Success(u16, Bytes),
-    /// A refusal that another attempt would only get again.
+    /// A node refused the request, and another attempt would get the same refusal.
     Refused(Box<Problem>),
     /// A response that is not from this API.
     Unexpected(u16, String),
-    /// Retry, on another endpoint first.
+    /// Retry the request, on another endpoint first.
     Retry(PlannedRetry),
-    /// A write that is unsafe to retry may have been applied.
+    /// The outcome is unknown: the request is a write that may have been applied and is unsafe to retry.
     Unknown(AttemptFailure),
 }
 
 /// The details of a retry.
 #[derive(Debug)]
 pub(crate) struct PlannedRetry {
-    /// The failed attempt may have been applied.
+    /// Whether the failed attempt may have been applied.
     pub(crate) maybe_applied: bool,
-    /// Minimum wait before this endpoint is tried again.
+    /// Minimum wait before the endpoint that failed is tried again, from its `Retry-After` header.
     pub(crate) wait: Option<Duration>,
     /// Why the attempt failed.
     pub(crate) cause: AttemptFailure,
@@ -96,7 +96,8 @@ fn decide_retry_for_problem(
             wait,
             cause: AttemptFailure::Problem(Box::new(problem)),
         }),
-        // The node may have failed after the write was done.
+        // Treat an internal error on a write as an unknown outcome, because the node may have failed after it applied
+        // the write.
         Some(Code::InternalError) if safety != RetrySafety::Read => {
             decide_retry_if_maybe_applied(safety, wait, AttemptFailure::Problem(Box::new(problem)))
         }

@@ -17,7 +17,7 @@ use crate::{Client, Error};
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct StreamRequest<'a> {
     pub(crate) request: &'a Request,
-    /// Resume after this event.
+    /// The ID of the last event received, if a watch is to resume after that event.
     pub(crate) last_event_id: Option<&'a str>,
     pub(crate) media_type: &'static str,
     /// Timeout for the response headers. It extends beyond the call's deadline only while the node responds to health checks.
@@ -88,7 +88,8 @@ impl Client {
         }
     }
 
-    /// Checks an endpoint's health until it does not answer, and returns that attempt. This tells a hung node from a busy one.
+    /// Polls an endpoint's `/healthz` until a check gets no response, and returns the result of that check. This
+    /// distinguishes a hung node from a busy node.
     async fn probe_until_unresponsive(
         &self,
         index: usize,
@@ -111,11 +112,11 @@ impl Client {
     }
 }
 
-/// An endpoint's response.
+/// The result of asking an endpoint to open a stream.
 enum StreamOpenResult {
     /// The expected stream, judging by the response headers.
     Stream(reqwest::Response),
-    /// Anything else, read to its end.
+    /// A connection error, or a complete response that is not the expected stream.
     Other(AttemptResult),
 }
 
@@ -131,7 +132,7 @@ async fn await_stream_response(
     let status = response.status().as_u16();
     let kind = response.headers().get(CONTENT_TYPE);
     let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
-    // The media type may have parameters.
+    // Ignore the media type's parameters, such as `; charset=utf-8`.
     let media_type = kind.split(';').next().unwrap_or_default().trim();
     if status == 200 && media_type.eq_ignore_ascii_case(wanted) {
         return StreamOpenResult::Stream(response);

@@ -11,14 +11,15 @@ use api::Problem;
 use crate::Error;
 use crate::error::{AttemptFailure, deadline_error};
 
-/// An attempt with less time than this may time out even on a healthy endpoint.
+/// The shortest timeout whose expiry shows that an endpoint is failing. An attempt with less time may time out even on
+/// a healthy endpoint.
 const CONCLUSIVE_ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 /// The failures of a call's attempts so far, with their endpoints.
 #[derive(Debug, Default)]
 pub(crate) struct AttemptFailureTracker<'a> {
     refusal: Option<(&'a str, Box<Problem>)>,
-    /// The latest attempt, if it got no connection.
+    /// The endpoint and error of the latest attempt, if that attempt could not connect.
     not_connected: Option<(&'a str, reqwest::Error)>,
 }
 
@@ -55,7 +56,8 @@ impl<'a> AttemptFailureTracker<'a> {
         }
     }
 
-    /// Forgets an error response once there is a newer one, or its node is unreachable.
+    /// Forgets the stored error response if `cause` is a newer error response, or shows that the node which sent the
+    /// stored response is unreachable.
     fn forget_outdated_refusal(&mut self, endpoint: &str, cause: &AttemptFailure) {
         self.refusal.take_if(|(from, _)| match cause {
             AttemptFailure::Problem(_) => true,

@@ -50,7 +50,8 @@ impl Trust {
         }
     }
 
-    /// Why the certificate and key of [`Trust::showing`] cannot be used, with the remedy.
+    /// Explains why the certificate and key of [`Trust::showing`] cannot be used, and how to fix that. `None` if there
+    /// is no problem or no certificate.
     pub fn certificate_problem(&self) -> Option<String> {
         diagnose_client_identity(&pem::normalized(self.identity_pem.as_ref()?))
     }
@@ -80,7 +81,8 @@ impl Trust {
     }
 }
 
-/// Why a certificate and its key cannot be used. The HTTP library only says "builder error".
+/// Explains why the client certificate and key in `file` cannot be used; `None` if they can. The HTTP library itself
+/// only says "builder error".
 fn diagnose_client_identity(file: &[u8]) -> Option<String> {
     let chain: Vec<_> = CertificateDer::pem_slice_iter(file).flatten().collect();
     let (Ok(key), false) = (PrivateKeyDer::from_pem_slice(file), chain.is_empty()) else {

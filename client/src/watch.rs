@@ -11,9 +11,9 @@ use crate::request::Request;
 use crate::stream::StreamRequest;
 use crate::{Client, Error};
 
-/// Idle timeout: a node that sends neither events nor bookmarks for this long is abandoned.
+/// How long a watch waits for an event or bookmark before it abandons the stream and reconnects.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(35);
-/// Longest event that is read, in bytes.
+/// Maximum size of one watch event, in bytes.
 const EVENT_BYTES_MAX: usize = 16 << 20;
 
 /// An open watch. If its stream breaks, it resumes on another endpoint.

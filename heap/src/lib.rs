@@ -11,10 +11,12 @@ use std::sync::OnceLock;
 
 use mimalloc::MiMalloc;
 
-/// Above this resource limit, mimalloc's reservations do not matter.
+/// The highest `RLIMIT_DATA` or `RLIMIT_AS` at which the system allocator is used. Under a higher limit, the address
+/// space that mimalloc reserves does not matter.
 const SYSTEM_ALLOCATOR_RLIMIT_MAX: libc::rlim_t = 16 << 30;
 
-/// Decided at the first allocation and never changed, so that each block returns to the allocator that it came from.
+/// Whether the process uses the system allocator instead of mimalloc. Decided at the first allocation and never
+/// changed, so that each block returns to the allocator that it came from.
 static USES_SYSTEM_ALLOCATOR: OnceLock<bool> = OnceLock::new();
 
 /// The allocator for `#[global_allocator]`.
@@ -70,11 +72,12 @@ pub fn trim() {
     }
 }
 
-/// From now on, returns memory to the operating system as soon as it is freed, and uses no huge pages.
+/// Makes the allocator return memory to the operating system as soon as it is freed, and turns off huge pages.
 ///
-/// mimalloc otherwise keeps freed memory for a second, which under load amounts to 50 MiB.
+/// By default, mimalloc keeps freed memory for a second, which under load amounts to 50 MiB.
 pub fn economize() {
-    // Without a delay, mimalloc no longer looks at the memory that is waiting for it.
+    // Return the memory that is already freed first. Once the purge delay is 0, mimalloc no longer looks at memory that
+    // is waiting for the delay to pass.
     trim();
     mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     let [on, unused]: [libc::c_ulong; 2] = [1, 0];
@@ -90,7 +93,8 @@ fn uses_system_allocator() -> bool {
     *USES_SYSTEM_ALLOCATOR.get_or_init(choose_system_allocator_if_limited)
 }
 
-/// Must not allocate.
+/// Returns whether a resource limit calls for the system allocator, and if so, tunes glibc's `malloc`. Must not
+/// allocate, because it runs inside the first allocation.
 #[cold]
 fn choose_system_allocator_if_limited() -> bool {
     let is_scarce = [libc::RLIMIT_DATA, libc::RLIMIT_AS]
@@ -108,7 +112,7 @@ fn choose_system_allocator_if_limited() -> bool {
     if is_scarce {
         // SAFETY: the first allocation precedes the second thread, so nothing else calls malloc now.
         unsafe {
-            // Each further arena would map 64 MiB.
+            // Allow only one arena, because each further arena would map 64 MiB.
             libc::mallopt(libc::M_ARENA_MAX, 1);
             // A fixed threshold keeps large buffers out of the heap, which seldom shrinks.
             libc::mallopt(libc::M_MMAP_THRESHOLD, 256 << 10);

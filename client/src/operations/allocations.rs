@@ -29,7 +29,7 @@ impl Client {
             .await
     }
 
-    /// Shows the allocation of exactly that block. The space defaults to `default`.
+    /// Shows the allocation whose block is exactly `cidr`. The space defaults to `default`.
     pub async fn allocation_show(
         &self,
         tenant: &Name,

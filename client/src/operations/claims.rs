@@ -94,7 +94,8 @@ impl Client {
             .await
     }
 
-    /// Releases the claim's allocation with that generation. If it has already ended, returns its last state.
+    /// Releases the claim's allocation that has the given `generation`. If that allocation has already ended, returns
+    /// its last state.
     pub async fn claim_release(
         &self,
         tenant: &Name,
@@ -121,8 +122,8 @@ impl Client {
             .await
     }
 
-    /// Confirms that the holder uses its block. Without an owner or generation, it is not retried after an unknown outcome, because
-    /// the name may belong to another holder by then.
+    /// Confirms that the holder uses its block. A request without an owner or generation is not retried after an
+    /// unknown outcome, because the claim's name may belong to another holder by then.
     pub async fn claim_confirm(
         &self,
         tenant: &Name,
@@ -135,8 +136,9 @@ impl Client {
             .await
     }
 
-    /// Restarts a lease from now; a retry merely restarts it later. Without an owner or generation, it is not retried after an
-    /// unknown outcome, because the name may belong to another holder by then.
+    /// Restarts a claim lease from the current time; a retry merely restarts it later. A request without an owner or
+    /// generation is not retried after an unknown outcome, because the claim's name may belong to another holder by
+    /// then.
     pub async fn claim_renew(
         &self,
         tenant: &Name,
@@ -229,7 +231,8 @@ impl Client {
     }
 }
 
-/// A request that names an owner or generation is safe to retry.
+/// Returns whether a request on a claim is safe to retry. It is safe if it names an owner or generation, because a
+/// retry then cannot affect another holder's claim of the same name.
 fn retry_safety_if_fenced(owner: Option<&str>, generation: Option<u64>) -> RetrySafety {
     if owner.is_some() || generation.is_some() {
         RetrySafety::Repeatable

@@ -42,7 +42,7 @@ impl Client {
         .await
     }
 
-    /// Edits a class with a merge patch (RFC 7396). With `if_revision`, only if the class has that revision.
+    /// Edits a class with a merge patch (RFC 7396). If `if_revision` is given, the class must have that revision.
     pub async fn class_edit(
         &self,
         tenant: &Name,
@@ -56,8 +56,8 @@ impl Client {
             .await
     }
 
-    /// Deletes an unused class. With `if_revision`, only if the class has that revision. Not retried after an unknown outcome,
-    /// because the class may have been recreated.
+    /// Deletes an unused class. If `if_revision` is given, the class must have that revision. Not retried after an
+    /// unknown outcome, because the class may have been recreated.
     pub async fn class_delete(
         &self,
         tenant: &Name,

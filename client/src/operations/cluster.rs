@@ -13,7 +13,7 @@ impl Client {
         self.call(Request::get("/v1/cluster".to_owned())).await
     }
 
-    /// Shows a hash of the responding node's state, at that revision or the latest.
+    /// Shows a hash of the responding node's state at `revision`, or at the latest revision if `None`.
     pub async fn digest_show(&self, revision: Option<u64>) -> Result<Answer<Digest>, Error> {
         self.call(Request::get("/v1/cluster/digest".to_owned()).query("revision", revision))
             .await
@@ -76,7 +76,7 @@ impl Client {
         .await
     }
 
-    /// Sets the cluster's wall time back to that of the hosts' clocks, and redates the history.
+    /// Sets the cluster's wall time back to the time of the hosts' clocks, and corrects the dates in the history.
     pub async fn time_correct(&self) -> Result<Answer<api::views::TimeCorrected>, Error> {
         let path = "/v1/cluster/time/correct".to_owned();
         self.mutate(Request::post(path, RetrySafety::Repeatable))

@@ -1,6 +1,8 @@
-//! Client methods that change a tenant or claim only if it still has a revision. Otherwise they fail with `revision_mismatch`.
+//! Client methods that change a tenant or claim only if it still has a given revision. Otherwise they fail with
+//! `revision_mismatch`.
 //!
-//! None is retried after an unknown outcome, because the retry would be refused even if the first attempt succeeded.
+//! These methods are not retried after an unknown outcome: if the first attempt succeeded, it changed the revision, and
+//! the retry would be refused.
 
 use api::headers::IF_REVISION;
 use api::views::{Claim, Tenant};
@@ -11,7 +13,7 @@ use crate::request::{Request, RetrySafety};
 use crate::{Answer, Client, Error};
 
 impl Client {
-    /// Like [`Client::tenant_edit`], if the tenant has that revision.
+    /// Like [`Client::tenant_edit`], but only if the tenant still has the given `revision`.
     pub async fn tenant_edit_if(
         &self,
         tenant: &Name,
@@ -23,7 +25,7 @@ impl Client {
             .await
     }
 
-    /// Like [`Client::tenant_delete`], if the tenant has that revision.
+    /// Like [`Client::tenant_delete`], but only if the tenant still has the given `revision`.
     pub async fn tenant_delete_if(
         &self,
         tenant: &Name,
@@ -34,7 +36,7 @@ impl Client {
             .await
     }
 
-    /// Like [`Client::claim_edit`], if the claim has that revision.
+    /// Like [`Client::claim_edit`], but only if the claim still has the given `revision`.
     pub async fn claim_edit_if(
         &self,
         tenant: &Name,
@@ -47,7 +49,7 @@ impl Client {
             .await
     }
 
-    /// Releases a claim if it has that revision.
+    /// Releases a claim, but only if it still has the given `revision`.
     pub async fn claim_release_if(
         &self,
         tenant: &Name,

@@ -9,7 +9,8 @@ use crate::request::Request;
 use crate::{Answer, Client, Error, Watch};
 
 impl Client {
-    /// Lists the allocation history of one tenant or of all: ended allocations first, then current ones.
+    /// Lists the allocation history of `tenant`, or of all tenants if `None`. Ended allocations come before current
+    /// allocations.
     pub async fn history_list(
         &self,
         tenant: Option<&Name>,
@@ -19,7 +20,7 @@ impl Client {
             .await
     }
 
-    /// Like [`Self::history_list`], with the start of the retained history.
+    /// Like [`Self::history_list`], but also returns where the retained history starts.
     pub async fn history_page(
         &self,
         tenant: Option<&Name>,
@@ -29,7 +30,7 @@ impl Client {
             .await
     }
 
-    /// Like [`Self::change_list`], with the start of the retained history.
+    /// Like [`Self::change_list`], but also returns where the retained history starts.
     pub async fn change_page(
         &self,
         filter: &Filter,
@@ -66,7 +67,8 @@ impl Client {
             .await
     }
 
-    /// Watches one tenant or all, starting after a revision or from now. No request is sent until the first event is read.
+    /// Watches the events of `tenant`, or of all tenants if `None`. The watch starts after `from_revision`, or else at
+    /// the current revision. No request is sent until the first event is read.
     pub fn event_watch(
         &self,
         tenant: Option<&Name>,

@@ -27,10 +27,10 @@ use crate::Filter;
 /// Which free blocks to show.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct FreeBlocks {
-    /// Blocks of this length; without it the maximal ones, largest first.
+    /// The prefix length of the blocks to show. `None` shows the free blocks at their maximal sizes, largest first.
     pub prefix_length: Option<u8>,
     /// Maximum number of blocks.
     pub limit: Option<u64>,
-    /// Return only their count.
+    /// Whether to return only the number of free blocks.
     pub count: bool,
 }

@@ -8,7 +8,8 @@ use ipam_types::owners::RELEASE_BLOCKS_MAX;
 use crate::request::{Request, RetrySafety};
 use crate::{Answer, Client, Error};
 
-/// A bulk release is safe to retry unless it has a smaller limit than the maximum: a retry would then release that many again.
+/// Returns whether a bulk release is safe to retry. It is not if `limit` is below the maximum, because a retry would
+/// release up to `limit` more blocks.
 pub(super) fn bulk_release_retry_safety(limit: Option<u32>) -> RetrySafety {
     match limit {
         Some(limit) if limit < RELEASE_BLOCKS_MAX => RetrySafety::NotRepeatable,
@@ -17,9 +18,9 @@ pub(super) fn bulk_release_retry_safety(limit: Option<u32>) -> RetrySafety {
 }
 
 impl Client {
-    /// Releases an owner's blocks, or a list of allocations. Safe to retry, because later allocations are not affected; the
-    /// response to a retry counts only what that attempt released. With a limit below the maximum it is not retried, because it
-    /// would release that many again.
+    /// Releases an owner's blocks, or a list of allocations. Safe to retry, because later allocations are not affected;
+    /// the response to a retry counts only what that attempt released. A request whose `limit` is below the maximum is
+    /// not retried, because the retry would release up to `limit` more blocks.
     pub async fn owner_release(
         &self,
         tenant: &Name,

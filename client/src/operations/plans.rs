@@ -14,7 +14,7 @@ use crate::request::{Request, RetrySafety};
 use crate::{Answer, Client, Error};
 
 impl Client {
-    /// Gives a pool other CIDRs.
+    /// Changes a pool's CIDRs.
     pub async fn pool_resize(
         &self,
         tenant: &Name,
@@ -24,7 +24,7 @@ impl Client {
         self.post_plan_change(tenant, pool, "resize", request).await
     }
 
-    /// Replaces a pool with its parts.
+    /// Splits a pool into several pools, which replace it.
     pub async fn pool_split(
         &self,
         tenant: &Name,
@@ -34,7 +34,7 @@ impl Client {
         self.post_plan_change(tenant, pool, "split", request).await
     }
 
-    /// Merges other pools into this one.
+    /// Merges other pools into `pool`.
     pub async fn pool_merge(
         &self,
         tenant: &Name,
@@ -54,7 +54,7 @@ impl Client {
         self.post_plan_change(tenant, pool, "move", request).await
     }
 
-    /// Creates this pool above the pools and claims that lie in its CIDRs.
+    /// Creates `pool` as the new parent of the pools and claims that lie in its CIDRs.
     pub async fn pool_insert(
         &self,
         tenant: &Name,
@@ -81,7 +81,7 @@ impl Client {
             .await
     }
 
-    /// Widens a claim's block in place. Safe to retry, because it names the generation.
+    /// Widens a claim's block in place. Safe to retry, because the request names the allocation's generation.
     pub async fn claim_grow(
         &self,
         tenant: &Name,
@@ -93,7 +93,7 @@ impl Client {
             .await
     }
 
-    /// Gives a claim to another owner. Safe to retry, because it names the generation.
+    /// Gives a claim to another owner. Safe to retry, because the request names the allocation's generation.
     pub async fn claim_handover(
         &self,
         tenant: &Name,
@@ -105,7 +105,7 @@ impl Client {
             .await
     }
 
-    /// Gives a claim another name. Safe to retry, because it names the generation.
+    /// Gives a claim another name. Safe to retry, because the request names the allocation's generation.
     pub async fn claim_rename(
         &self,
         tenant: &Name,
@@ -117,7 +117,7 @@ impl Client {
             .await
     }
 
-    /// Moves a claim to another pool or address. Safe to retry, because it names the generation.
+    /// Moves a claim to another pool or address. Safe to retry, because the request names the allocation's generation.
     pub async fn claim_move(
         &self,
         tenant: &Name,

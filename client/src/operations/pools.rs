@@ -94,7 +94,7 @@ impl Client {
             .await
     }
 
-    /// Edits a pool with a merge patch (RFC 7396). With `if_revision`, only if the pool has that revision.
+    /// Edits a pool with a merge patch (RFC 7396). If `if_revision` is given, the pool must have that revision.
     ///
     /// # Examples
     /// ```no_run
@@ -118,8 +118,8 @@ impl Client {
             .await
     }
 
-    /// Deletes an empty pool. With `if_revision`, only if the pool has that revision. Not retried after an unknown outcome, because
-    /// the pool may have been recreated.
+    /// Deletes an empty pool. If `if_revision` is given, the pool must have that revision. Not retried after an unknown
+    /// outcome, because the pool may have been recreated.
     pub async fn pool_delete(
         &self,
         tenant: &Name,
@@ -134,16 +134,16 @@ impl Client {
             .await
     }
 
-    /// Deletes a pool and everything allocated in it at or before a revision. With a limit, it releases at most that many blocks,
-    /// lowest address first.
+    /// Deletes a pool and everything allocated in it at or before `as_of_revision`. With a `limit`, releases at most
+    /// that many blocks, lowest address first.
     ///
-    /// It is retried after an unknown outcome, because later allocations are not affected, unless the limit is below the maximum: a
-    /// retry would then release that many again. If a retry finds the pool gone, it is reported as deleted, without counting what
-    /// the earlier attempt released.
+    /// The request is retried after an unknown outcome, because later allocations are not affected. The exception is a
+    /// `limit` below the maximum, since a retry would release up to `limit` more blocks. If a retry finds the pool
+    /// gone, the result reports the pool as deleted, without counting what the earlier attempt released.
     ///
     /// # Errors
-    /// [`Error`]. [`Error::OutcomeUnknown`] if a retry finds a revision other than `if_revision`: the earlier attempt or another
-    /// client may have changed it.
+    /// [`Error`]. [`Error::OutcomeUnknown`] if a retry finds a revision other than `if_revision`: the earlier attempt
+    /// or another client may have changed the pool.
     pub async fn pool_cascade(
         &self,
         tenant: &Name,

@@ -41,8 +41,8 @@ impl Client {
             .await
     }
 
-    /// Makes new pods wait until `ipam-kube controller` has asked every host for its addresses. It does nothing while the hosts
-    /// are being asked already, in a roll call or after a restore.
+    /// Starts a roll call: makes new pods wait until `ipam-kube controller` has asked every host for its addresses.
+    /// Does nothing if the hosts are already being asked, in a roll call or after a restore.
     pub async fn roll_call_start(&self, tenant: &Name) -> Result<(), Error> {
         let client = self.with_consistency(Consistency::Linearizable);
         let state = client.tenant_recovery_show(tenant).await?.body;

@@ -1,4 +1,5 @@
-//! Finds the claims that repeat another claim's DNS name or MAC address. Only one of them can be published.
+//! Finds the claims that repeat another claim's DNS name or MAC address. Of the claims with the same name or MAC
+//! address, only one can be published to a DNS or DHCP server.
 
 use api::fields::{Labels, PoolRef};
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name};
@@ -14,9 +15,10 @@ impl Client {
         self.repeated_label_warning(tenant, claim, MAC_LABEL).await
     }
 
-    /// A warning for the user if other claims of the tenant repeat this claim's label in its space, or if that cannot be found
-    /// out. The key `mac` is compared within the claim's subnet, and `dns-name` within its address family. Other keys and invalid
-    /// values get no warning. The claim may be the result of a dry run.
+    /// Returns a warning for the user if other claims of the tenant, in the same space, have the same value for the
+    /// label `key` as `claim`, or if the check fails. The key `mac` is compared within the claim's subnet, and
+    /// `dns-name` within its address family. Other keys and invalid values get no warning. The claim may be the result
+    /// of a dry run.
     pub async fn repeated_label_warning(
         &self,
         tenant: &Name,
@@ -39,7 +41,8 @@ impl Client {
         }
     }
 
-    /// It searches, because a label selector would miss labels in other notations.
+    /// Returns the names of the other claims whose label `key` has `value`. Uses the text search, because a label
+    /// selector would miss the same value in another notation.
     async fn other_claims_with_label(
         &self,
         tenant: &Name,
@@ -73,7 +76,8 @@ impl Client {
         Ok(others)
     }
 
-    /// The space of another tenant's pool may not be readable, so it counts as the same.
+    /// Whether two pools may be in the same address space. Returns true if either pool belongs to another tenant,
+    /// because the caller may not be allowed to read that pool's space.
     async fn pools_may_share_space(
         &self,
         tenant: &Name,

@@ -38,12 +38,13 @@ fn main() -> Result<()> {
 
 /// Writes one page for the command and one for each subcommand, such as `ipamctl-pool-create.1`.
 fn write_man_pages(command: &Command, directory: &Path) -> Result<()> {
-    // The default footer names the subcommand and has no version.
+    // Set the page's footer to ipamd and its version. The default footer names the subcommand and has no version.
     let page = Man::new(command.clone()).source(concat!("ipamd ", env!("CARGO_PKG_VERSION")));
     let mut text = Vec::new();
     page.render(&mut text)?;
     let mut text = String::from_utf8(text)?;
-    // clap_mangen leaves out the text before the help, which has the examples under a heading.
+    // Add the EXAMPLES section by hand, because clap_mangen leaves out `before_help`, which has the examples. The first
+    // line of that text is a heading, and is skipped.
     if let Some(examples) = command.get_before_help() {
         let mut section = Roff::new();
         section.control("SH", ["EXAMPLES"]).control("nf", []);

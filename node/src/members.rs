@@ -24,25 +24,25 @@ use crate::consensus::{Consensus, Members, MembershipChangeError, ReadIndexError
 use crate::peers::wire::{MemberChange, MemberMode, MemberReply};
 use crate::peers::{LocalIdentity, PeerLinkRegistry, probe_member, probe_node_identity};
 
-/// A learner that lacks no more entries than this can become a voter.
+/// Maximum number of log entries that a learner may lack when it is promoted to voter.
 const PROMOTE_LAG_MAX: u64 = 256;
-/// The delay before retrying a change that another one blocked.
+/// The delay before retrying a membership change that is blocked, or before checking a learner's progress again.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// How long finishing a half-done change may take.
+/// The timeout for completing a change of voters that an earlier leader left unfinished.
 const FINISH_JOINT_CONSENSUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A lock that serializes membership changes and leadership transfers.
 #[derive(Debug, Default)]
 pub(crate) struct MembershipLock(Mutex<()>);
 
-/// The guard of that lock.
+/// Proof that the caller holds the `MembershipLock`. Dropping the guard releases the lock.
 #[derive(Debug)]
 pub(crate) struct MembershipLockGuard<'a> {
     _held: MutexGuard<'a, ()>,
 }
 
 impl MembershipLock {
-    /// Acquires the lock; the caller sets the timeout.
+    /// Waits for the lock, without a timeout. The caller must add one.
     pub(crate) async fn acquire(&self) -> MembershipLockGuard<'_> {
         MembershipLockGuard {
             _held: self.0.lock().await,
@@ -53,13 +53,13 @@ impl MembershipLock {
 /// The dependencies of membership changes.
 #[derive(Debug, Clone)]
 pub(crate) struct MembershipChanger {
-    /// This node.
+    /// This node's ID.
     pub(crate) node_id: u64,
-    /// The log.
+    /// This node's Raft instance.
     pub(crate) consensus: Consensus,
     /// The links to the other nodes.
     pub(crate) peers: Arc<PeerLinkRegistry>,
-    /// Makes changes wait for each other.
+    /// The lock that serializes membership changes.
     pub(crate) changes: Arc<MembershipLock>,
 }
 
@@ -78,7 +78,7 @@ enum MembershipAction {
     VoterRemove(u64),
 }
 
-/// Makes a change, or a dry run of it, if this node is the leader.
+/// Makes a membership change, or a dry run of it. Replies `NotLeader` unless this node is the leader.
 pub(crate) async fn change_membership_on_leader(
     parts: MembershipChanger,
     _guard: &MembershipLockGuard<'_>,
@@ -167,8 +167,8 @@ impl MembershipChanger {
         }
     }
 
-    /// Whether this node is the leader, and the membership with that serial is the newest and committed. An uncommitted one may be
-    /// rolled back, so no result may rely on it.
+    /// Fails unless this node is the leader, and the membership numbered `serial` is still the newest and is committed.
+    /// An uncommitted membership may be rolled back, so no reply may rely on it.
     async fn require_committed_membership(&self, serial: u64) -> Result<(), MemberReply> {
         let read = self.consensus.read_index().await;
         let members = Arc::clone(&self.consensus.status().members);
@@ -278,7 +278,8 @@ impl MembershipChanger {
             }
             sleep(RETRY_DELAY).await;
         }
-        // In an idle cluster, even a long-dead learner has the whole log.
+        // Probe the learner even though it has caught up: in an idle cluster, even a long-dead learner has the whole
+        // log.
         let members = Arc::clone(&self.consensus.status().members);
         match self.require_quorum_with(id, &members).await {
             Ok(()) => Ok(MembershipAction::VoterAdd(id)),
@@ -311,13 +312,13 @@ impl MembershipChanger {
         }
     }
 
-    /// Whether the others have a quorum without this node.
+    /// Fails unless a majority of the other voters responds, so that they have a quorum without this node.
     pub(crate) async fn require_quorum_without_self(&self) -> Result<(), String> {
         let members = Arc::clone(&self.consensus.status().members);
         self.require_quorum_without(self.node_id, &members).await
     }
 
-    /// Whether the remaining voters have a quorum without `id`.
+    /// Fails unless a majority of the voters other than `id` responds. The error says which voters are silent.
     async fn require_quorum_without(&self, id: u64, members: &Members) -> Result<(), String> {
         let mut stay: BTreeSet<u64> = members.voter_ids();
         stay.remove(&id);
@@ -328,7 +329,7 @@ impl MembershipChanger {
         require_reachable_quorum(&format!("without node {id}"), &stay, &silent)
     }
 
-    /// Whether `id` responds, and the voters have a quorum with it.
+    /// Fails unless node `id` responds, and a majority of the voters responds when `id` is counted as a voter.
     async fn require_quorum_with(&self, id: u64, members: &Members) -> Result<(), String> {
         let mut voters = members.voter_ids();
         voters.insert(id);
@@ -343,7 +344,8 @@ impl MembershipChanger {
         require_reachable_quorum(&format!("with node {id}"), &voters, &silent)
     }
 
-    /// The members that do not respond with their registered instance id.
+    /// Probes the members `ids`, and returns the ids of the members that do not respond with their registered instance
+    /// id.
     async fn probe_for_unreachable_nodes(
         &self,
         ids: &BTreeSet<u64>,
@@ -364,7 +366,8 @@ impl MembershipChanger {
     }
 }
 
-/// Whether a majority of these voters answers; if not, who is missing, as a clause.
+/// Fails unless a majority of `voters` is not in `silent`. The error starts with `when`, such as "without node 2", and
+/// names the silent voters.
 fn require_reachable_quorum(
     when: &str,
     voters: &BTreeSet<u64>,
@@ -378,7 +381,7 @@ fn require_reachable_quorum(
     ))
 }
 
-/// The members after a step.
+/// The membership that would result from `step`, which a dry run reports.
 fn membership_after_action(members: &Members, step: MembershipAction) -> MembershipRecord {
     let mut voters = members.voter_ids();
     let mut all: BTreeMap<u64, Member> = members.all.clone();

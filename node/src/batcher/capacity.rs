@@ -19,7 +19,7 @@ pub(super) struct QueuePermit {
 }
 
 impl QueueCapacity {
-    /// Capacity for that many commands and that many bytes in total.
+    /// Creates the capacity for up to `commands_max` commands with a total size of `bytes_max`.
     pub(super) fn new(commands_max: usize, bytes_max: usize) -> QueueCapacity {
         QueueCapacity {
             commands: Arc::new(Semaphore::new(commands_max.min(Semaphore::MAX_PERMITS))),
@@ -27,7 +27,7 @@ impl QueueCapacity {
         }
     }
 
-    /// Reserves a slot for a command of that size, without waiting; `None` if the queue is full.
+    /// Reserves a slot for a command of `bytes` bytes, without waiting. Returns `None` if the queue is full.
     pub(super) fn try_reserve(&self, bytes: usize) -> Option<QueuePermit> {
         let bytes = u32::try_from(bytes).ok()?;
         Some(QueuePermit {

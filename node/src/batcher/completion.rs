@@ -49,14 +49,14 @@ impl ResultSender {
         (parts, ResultsReceiver { results, complete })
     }
 
-    /// Completes the command.
+    /// Delivers the command's result to the caller that waits for it.
     pub(super) fn complete(mut self, ended: CommandResult) {
         self.deliver(ended);
     }
 
     fn deliver(&mut self, ended: CommandResult) {
         match self.0.take() {
-            // The caller may have been cancelled.
+            // Ignore a failed send: the caller may have been cancelled.
             Some(ResultRecipient::Single(done)) => drop(done.send(ended)),
             Some(ResultRecipient::GroupMember(results, position)) => {
                 results.store_result_at(position, ended);
@@ -85,7 +85,7 @@ struct PartialResults {
 impl SharedResults {
     fn store_result_at(&self, position: usize, ended: CommandResult) {
         let mut ends = self.0.lock();
-        // After the deadline, the caller already has its results.
+        // The slot is gone if the caller's deadline has passed, because `wait_until` has then taken the results.
         if let Some(slot) = ends.results.get_mut(position) {
             *slot = ended;
         }
@@ -93,7 +93,7 @@ impl SharedResults {
         if ends.pending_count == 0
             && let Some(all) = ends.on_complete.take()
         {
-            // The caller may have been cancelled.
+            // Ignore a failed send: the caller may have been cancelled.
             all.send(()).ok();
         }
     }
@@ -109,29 +109,29 @@ pub(super) struct ResultsReceiver {
 impl ResultsReceiver {
     /// All results, in order. A command that is not complete by the deadline has an unknown outcome.
     pub(super) async fn wait_until(self, deadline: Instant) -> Vec<CommandResult> {
-        // Complete or timed out, return the results so far.
+        // Return the results so far, whether all commands completed or the deadline passed.
         drop(timeout_at(deadline, self.complete).await);
         std::mem::take(&mut self.results.0.lock().results)
     }
 }
 
-/// The answer to a command.
+/// The result of an applied command, with the log entry and the leader that carried the command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CommandResponse {
     /// The state machine's result.
     pub(crate) answer: Answer,
-    /// Index of the entry.
+    /// The Raft log index of the entry that contains the command.
     pub(crate) index: u64,
-    /// The node that proposed it.
+    /// The ID of the leader that proposed the command.
     pub(crate) leader: u64,
 }
 
 /// Why a command has no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ProposalError {
-    /// It was not proposed, and will not be.
+    /// The command was not proposed to Raft, and will not be.
     NotProposed(NotProposed),
-    /// It was proposed, but the result is unknown.
+    /// The command may have been proposed to Raft, and its result is unknown.
     OutcomeUnknown,
 }
 

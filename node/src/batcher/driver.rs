@@ -33,39 +33,39 @@ use crate::logging::events;
 use crate::metrics::{lifecycle, stages};
 use crate::peers::wire::NotProposed;
 
-/// The replicated clock advances at least this often.
+/// The longest time for which a leader proposes no entry. It then proposes a `Tick`, so that the log clock advances.
 const CLOCK_TICK_INTERVAL: Duration = Duration::from_secs(10);
-/// The tick interval while a lease or grace period is pending. Each tick expires whatever is due.
+/// How often the leader proposes an `Expire` command while a claim lease or grace period is pending.
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Allocations that one expiry command ends: few, so that it does not delay other commands.
+/// Maximum number of allocations that one `Expire` command ends. It is low, so that other commands are not delayed.
 const EXPIRIES_PER_COMMAND_MAX: u32 = 250;
 /// How often a leader that has lost contact with its quorum checks again.
 const QUORUM_POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The resolution of timers.
+/// The resolution of Tokio's timers, and so the shortest time for which the driver sleeps.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 /// How long the first leader waits for all members to report their clocks and supported state versions. Without those reports, the
 /// cluster starts with the first state version.
 const MEMBER_VERSIONS_WAIT_MAX: Duration = Duration::from_secs(2);
-/// Deadline for internal commands.
+/// How long a command that the driver creates itself, such as `Tick` or `Expire`, may wait for its result.
 const INTERNAL_COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The driver's dependencies.
 pub(crate) struct BatcherDriverDependencies {
-    /// This node.
+    /// This node's ID.
     pub(crate) node_id: u64,
-    /// Receives the entries.
+    /// The Raft instance to which the driver proposes log entries.
     pub(crate) consensus: Consensus,
     /// Finds the leader if it is another node.
     pub(crate) router: Arc<LeaderRouter>,
-    /// Timestamps the entries.
+    /// Provides the timestamp of each log entry.
     pub(crate) clock: Arc<LogClock>,
-    /// The state to which they are applied.
+    /// This node's state machine, to which committed entries are applied.
     pub(crate) applied: Arc<AppliedState>,
-    /// This node's cluster, once it is known.
+    /// Returns the ID of this node's cluster, or `None` while the ID is unknown.
     pub(crate) cluster: Box<dyn Fn() -> Option<u128> + Send + Sync>,
     /// The newest state version that every member supports; `None` until all have reported.
     pub(crate) supported_version: Box<dyn Fn() -> Option<u32> + Send + Sync>,
-    /// How long a quorum's acknowledgement lets this node keep proposing.
+    /// How long after a quorum's last acknowledgement this leader may keep proposing entries.
     pub(crate) leader_lease: Duration,
 }
 
@@ -76,7 +76,7 @@ impl fmt::Debug for BatcherDriverDependencies {
     }
 }
 
-/// The task that runs the queue.
+/// The background task that takes commands from the queue, and proposes them to Raft or forwards them to the leader.
 #[derive(Debug)]
 pub(crate) struct BatcherDriver {
     dependencies: BatcherDriverDependencies,
@@ -88,11 +88,12 @@ pub(crate) struct BatcherDriver {
     /// On a follower: the leader, and the number of forwarded messages in flight.
     forwards: ForwardWindow,
     leadership: watch::Receiver<LeadershipStatus>,
-    /// The term in which this node is leader, if it is.
+    /// The Raft term in which this node is leader; `None` if it is not the leader.
     leader_term: Option<u64>,
-    /// When it last gained or lost leadership.
+    /// When this node last gained or lost leadership.
     role_since: Instant,
-    /// Incremented whenever leadership is gained or lost, to recognize late results.
+    /// Counts how often this node gained or lost leadership, to recognize the results of entries from an earlier
+    /// leadership.
     epoch: u64,
     is_cluster_formed: bool,
     last_proposal: Instant,
@@ -103,9 +104,10 @@ pub(crate) struct BatcherDriver {
 /// The completion of a proposed entry or a forwarded message.
 enum FinishedProposal {
     Entry(FinishedEntry),
-    /// The reply to forwarded commands, which are already completed.
+    /// A message of forwarded commands has finished. The commands' callers already have their results.
     Group {
-        /// See [`ForwardWindow`].
+        /// The value that `ForwardWindow::record_send` returned for the message. It shows whether the leader has
+        /// changed since.
         leader_epoch: u64,
         count: usize,
     },
@@ -188,8 +190,8 @@ impl BatcherDriver {
         }
     }
 
-    /// On a follower: forwards the queued commands to the leader. Those that cannot be forwarded are returned, so that their
-    /// callers can look for the leader again.
+    /// On a Raft follower, forwards the queued commands to the leader. A command that cannot be forwarded is refused
+    /// with `NotLeader`, so that its caller can look for the leader again.
     fn forward_queued_commands(&mut self) {
         if self.leader_term.is_some() || self.intake.lock_queue().queued_count() == 0 {
             return;
@@ -313,7 +315,8 @@ impl BatcherDriver {
         }
     }
 
-    /// Logs what has expired, and continues at once if more is due.
+    /// Counts and logs the claim leases and grace periods that an internal command ended. If more are due, schedules
+    /// the next `Expire` command at once.
     fn handle_expiry_result(&mut self, answer: &Answer) {
         if answer.swept == Swept::default() {
             return;
@@ -325,7 +328,8 @@ impl BatcherDriver {
         self.log_expiries(answer);
     }
 
-    /// Logs the leases and grace periods that a command ended: an internal one, or a claim that swept a full pool.
+    /// Logs the claim leases and grace periods that a command ended. The command is either an `Expire`, or a claim that
+    /// ended overdue allocations to make room in a full pool.
     fn log_expiries(&self, answer: &Answer) {
         if answer.swept == Swept::default() {
             return;
@@ -344,8 +348,8 @@ impl BatcherDriver {
         }
     }
 
-    /// Whether the cluster has its first command. If not, and nothing is in flight, proposes it. A new cluster starts with the
-    /// newest state version.
+    /// Returns whether the cluster's first command, `Form`, has been applied. If it has not, and no entry is in flight,
+    /// proposes `Form`, and activates the newest state version that all members support.
     async fn ensure_cluster_initialized(&mut self, term: u64) -> bool {
         if self.is_cluster_formed {
             return true;
@@ -362,7 +366,7 @@ impl BatcherDriver {
         let version = (self.dependencies.supported_version)();
         let has_waited = self.role_since.elapsed() >= MEMBER_VERSIONS_WAIT_MAX;
         let version = version.or_else(|| has_waited.then_some(rules::FIRST));
-        // An object created before the majority's wall time is known would be dated 1970 forever.
+        // Wait for the majority's wall time, because an object that is created without it would be dated 1970 forever.
         let is_timed = has_waited || self.dependencies.clock.knows_wall_time();
         if let (true, Some(cluster_id), Some(version)) = (
             all_applied && is_timed,
@@ -371,7 +375,7 @@ impl BatcherDriver {
         ) {
             let activated = rules::FIRST + 1..=version;
             let activated = activated.map(|version| Command::ActivateVersion { version });
-            // A restored cluster keeps the settings of its backup.
+            // Only a new cluster gets the default settings. A restored cluster keeps the settings of its backup.
             let is_new = self
                 .dependencies
                 .applied
@@ -394,7 +398,8 @@ impl BatcherDriver {
         false
     }
 
-    /// Proposes one entry. From here on, its commands are proposed again only if Raft refuses to append it.
+    /// Proposes `batch` as one log entry. After this call, a command of the batch may be proposed again only if Raft
+    /// refuses to append the entry.
     async fn propose(&mut self, term: u64, batch: Vec<BatchQueueItem<QueuedCommand>>) {
         let now = Instant::now();
         let last_deadline = batch.iter().map(|item| item.deadline).max().unwrap_or(now);
@@ -500,7 +505,7 @@ impl BatcherDriver {
     }
 }
 
-/// The revisions that a command changed: more than one only for a batch that is not atomic.
+/// The range of revisions that a command created. Only a batch that is not atomic can create more than one.
 fn command_revision_range(answer: &Answer) -> RangeInclusive<u64> {
     let of_part = |part: &Outcome| match part {
         Outcome::ClaimCreated(claim) | Outcome::ClaimReleased(claim) => Some(claim.revision),

@@ -14,17 +14,18 @@ use crate::metrics::stages;
 use crate::peers::wire::{ForwardReply, NotProposed, Proposal, Reply, Request};
 use crate::peers::{CallError, PeerLink};
 
-/// How long the leader's result waits for this node to apply the command.
+/// How long a follower that has the leader's reply waits to apply the commands itself, before it responds anyway.
 const LOCAL_APPLY_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// Forwarded messages that may be sent back to back. Further commands wait for the next message, which avoids a wake-up per
-/// command.
+/// How many messages of forwarded commands may be in flight without a delay between them. Further commands collect for
+/// the next message, which avoids a wake-up per command.
 const FORWARD_BURST_MAX: usize = 4;
-/// Maximum forwarded messages in flight. Those beyond the first few are paced like a leader's entries to a distant quorum.
+/// Maximum number of messages of forwarded commands in flight. Beyond `FORWARD_BURST_MAX`, messages are sent
+/// `PIPELINE_DELAY` apart, like a leader's entries to a distant quorum.
 const FORWARDS_IN_FLIGHT_MAX: usize = 16;
 
-/// Tracks the messages in flight to the current leader. It resets when the leader changes, so that unanswered messages to the old
-/// one do not block those to the new one.
+/// Tracks the messages of forwarded commands that are in flight to the current leader. The count resets when the leader
+/// changes, so that unanswered messages to the old leader do not block messages to the new leader.
 #[derive(Debug, Default)]
 pub(super) struct ForwardWindow {
     leader: u64,
@@ -64,7 +65,8 @@ impl ForwardWindow {
         self.next_send_at(now).is_some_and(|at| at <= now)
     }
 
-    /// Records a sent message, and returns the token for [`Self::record_reply`].
+    /// Records a sent message. Returns the current leader epoch, to pass to [`Self::record_reply`] when the message
+    /// completes.
     pub(super) fn record_send(&mut self, now: Instant) -> u64 {
         self.groups += 1;
         self.last_sent_at = Some(now);
@@ -139,7 +141,7 @@ impl ForwardedBatch {
     }
 }
 
-/// Waits until an entry is applied locally, and returns false on timeout.
+/// Waits until this node has applied the log entry at `index`. Returns false if the deadline passes first.
 pub(crate) async fn wait_until_applied(
     applied: &AppliedState,
     index: u64,
@@ -150,7 +152,7 @@ pub(crate) async fn wait_until_applied(
     matches!(timeout_at(deadline, reached).await, Ok(Ok(_)))
 }
 
-/// The time until a deadline, which another node counts down on its own clock.
+/// The milliseconds left until `deadline`. Nodes send deadlines in this form, because they share no clock.
 pub(crate) fn remaining_ms(deadline: Instant, now: Instant) -> u32 {
     u32::try_from(deadline.saturating_duration_since(now).as_millis()).unwrap_or(u32::MAX)
 }
@@ -193,7 +195,7 @@ pub(crate) fn forward_reply_to_result(
 /// The result of a command when the reply is of an unexpected type.
 pub(crate) fn unexpected_reply_to_proposal_error(reply: &Reply) -> ProposalError {
     match reply {
-        // A node that is stopping has not processed the command.
+        // A node replies `Unable` when it is stopping. It has not processed the command, so the caller may retry.
         Reply::Unable { .. } => ProposalError::NotProposed(NotProposed::NotLeader),
         _ => ProposalError::OutcomeUnknown,
     }

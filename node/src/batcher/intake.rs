@@ -15,7 +15,7 @@ use super::completion::{CommandResult, ResultSender};
 use super::queue::{BatchQueue, BatchQueueItem};
 use crate::peers::wire::NotProposed;
 
-/// The shared queue.
+/// The batcher's command queue behind a lock, shared by request handlers and the driver task.
 #[derive(Debug)]
 pub(super) struct SubmissionQueue {
     shared: Mutex<SubmissionQueueState>,
@@ -61,7 +61,7 @@ impl SubmissionQueue {
         let is_due = wakes_at.is_none_or(|at| due_at.is_some_and(|due| due < at));
         drop(shared);
         if is_due {
-            // A wake-up that is already pending is enough.
+            // Ignore a full channel: the driver then already has a pending wake-up.
             driver.try_send(()).ok();
         }
     }
@@ -87,7 +87,7 @@ impl SubmissionQueue {
         until
     }
 
-    /// The driver has ended.
+    /// Closes the queue when the driver stops, and refuses the commands that are still queued.
     pub(super) fn close(&self) {
         let mut shared = self.shared.lock();
         shared.is_closed = true;
@@ -112,13 +112,15 @@ pub(super) fn refuse_commands(
 #[derive(Debug)]
 pub(super) struct QueuedCommand {
     pub(super) command: EncodedCommand,
-    /// When it was queued.
+    /// When the command was queued.
     pub(super) queued_at: Instant,
-    /// `None` for an internal command.
+    /// Delivers the result to the command's caller. `None` for an internal command, such as `Tick`, which has no
+    /// caller.
     pub(super) result_sender: Option<ResultSender>,
-    /// Its slot in the queue, released when it leaves. Internal commands take none.
+    /// The command's slot in the queue, which is released when the command leaves the queue. `None` for an internal
+    /// command.
     pub(super) _permit: Option<QueuePermit>,
-    /// Whether another node forwarded it.
+    /// Whether another node forwarded the command to this node.
     pub(super) is_forwarded: bool,
 }
 

@@ -44,8 +44,8 @@ pub(crate) const COMMAND_BYTES_MAX: usize = 1_280 << 10;
 /// Maximum total size of queued commands: 64 MiB, which small commands never reach.
 const QUEUED_COMMAND_BYTES_MAX: usize = 64 << 20;
 
-/// Extra wait per hop after the deadline. The leader knows at the deadline whether it proposed the command, and that result has to
-/// travel back.
+/// How long to wait past a command's deadline for each network hop to the leader. The leader knows only at the deadline
+/// whether it proposed the command, and that result has to travel back.
 pub(crate) const REPLY_GRACE_PER_HOP: Duration = Duration::from_millis(100);
 
 /// The handle through which commands are submitted.
@@ -75,7 +75,8 @@ impl Batcher {
         (batcher, BatcherDriver::new(parts, intake, woken, paused))
     }
 
-    /// Pauses proposing while this node is still leader. Its commands wait for the next leader.
+    /// Pauses or resumes proposing. While a leader is paused, commands stay queued until it resumes or another node
+    /// becomes leader.
     pub(crate) fn set_paused(&self, paused: bool) {
         self.paused.store(paused, Ordering::Release);
     }
@@ -90,7 +91,7 @@ impl Batcher {
         let (done, ended) = ResultSender::channel();
         let item = new_queue_item(command, deadline, done, permit, false);
         self.intake.push([item], &self.driver);
-        // A hop to the leader and back at most.
+        // Wait past the deadline for two hops at most: to the leader, and back.
         match timeout_at(deadline + REPLY_GRACE_PER_HOP * 2, ended).await {
             Ok(Ok(ended)) => ended,
             Ok(Err(_)) | Err(_) => Err(ProposalError::OutcomeUnknown),
@@ -133,7 +134,8 @@ impl Batcher {
             });
         }
         if !command.is_known() {
-            // The command is from another release; a leader of that release will accept it.
+            // This binary does not know the command, which comes from another release. Reply `NotLeader`, so that the
+            // sender retries: a leader of that release will accept the command.
             return not_proposed(NotProposed::NotLeader);
         }
         let permit = self.capacity.try_reserve(command.size());

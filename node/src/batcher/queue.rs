@@ -22,26 +22,28 @@ use super::returning_clients::ReturningClients;
 pub(crate) const COMMANDS_PER_ENTRY_MAX: usize = allocator::command::ENTRY_COMMANDS_MAX;
 /// Maximum encoded bytes of commands in an entry, unless it is one command alone.
 pub(crate) const BYTES_PER_ENTRY_MAX: usize = 256 << 10;
-/// The limit of entries that are proposed but not yet applied. It covers a round trip of 64 ms with small entries, and 48 ms with
-/// large ones.
+/// Limits the entries that are proposed but not yet applied: a small entry takes one slot, and a large entry four. The
+/// slots cover a round trip of 64 ms with small entries, and 48 ms with large entries.
 const WINDOW_SLOTS: usize = 64;
 /// Maximum encoded bytes of commands in a small entry: about eight claims.
 const SMALL_ENTRY_BYTES_MAX: usize = 1 << 10;
-/// This many commands justify a second entry in flight: the entry's overhead on three nodes is then small compared with their own
-/// cost.
+/// The number of queued commands at which a second entry is proposed without waiting for the first. An entry's overhead
+/// on three nodes is small compared with the cost of that many commands.
 const PIPELINE_COMMANDS_MIN: usize = 128;
-/// How long the next entry waits for a large one before it.
+/// How long to wait after proposing a large entry before proposing another while it is still in flight.
 pub(crate) const PIPELINE_DELAY: Duration = Duration::from_millis(3);
-/// How long it waits for a small one.
+/// How long to wait after proposing a small entry before proposing another while it is still in flight.
 const SMALL_ENTRY_PIPELINE_DELAY: Duration = Duration::from_millis(1);
-/// How long it waits for either while the quorum is near.
+/// The delay between entries in flight, whatever their size, while recent commits show that the quorum is near.
 const NEAR_QUORUM_PIPELINE_DELAY: Duration = Duration::from_millis(6);
-/// A quicker commit shows that the quorum is near. Pipelining gains little then, because a timer of 1 ms can take this long.
+/// A commit that takes less than this time shows that the quorum is near. Pipelining gains little then, because a timer
+/// of 1 ms can take this long.
 const QUICK_COMMIT_LATENCY: Duration = Duration::from_millis(2);
 /// How long the quorum counts as near after a quick commit.
 const NEAR_QUORUM_DURATION: Duration = Duration::from_secs(1);
 
-/// The size of an entry, which indicates the load. After a small one the nodes have time to spare, so the next may follow sooner.
+/// The size class of a log entry, which indicates the load. After a small entry the nodes have time to spare, so the
+/// next entry may follow sooner.
 #[derive(Debug, Clone, Copy)]
 enum EntrySize {
     Small,
@@ -75,9 +77,9 @@ impl EntrySize {
 /// A queued command.
 #[derive(Debug)]
 pub(crate) struct BatchQueueItem<T> {
-    /// Its encoded size.
+    /// The command's encoded size.
     pub(crate) bytes: usize,
-    /// When its caller stops waiting.
+    /// When the command's caller stops waiting.
     pub(crate) deadline: Instant,
     /// The command, and where its answer goes.
     pub(crate) command: T,
@@ -89,14 +91,15 @@ pub(crate) struct BatchQueue<T> {
     items: VecDeque<BatchQueueItem<T>>,
     /// The entries in flight, oldest first.
     entries: VecDeque<EntrySize>,
-    /// The slots of the window that they take.
+    /// How many of the `WINDOW_SLOTS` the entries in flight take.
     slots_taken: usize,
-    /// When another entry may follow them.
+    /// When the next entry may be proposed if earlier entries are still in flight.
     next_entry_at: Option<Instant>,
-    /// See invariant 5.
+    /// Until when the quorum counts as near because of a quick commit, which lengthens the delay between entries
+    /// (invariant 5).
     quorum_near_until: Option<Instant>,
     returning_clients: ReturningClients,
-    /// No item's deadline is before this; `None` when nothing waits.
+    /// A lower bound on the deadlines of the queued commands; `None` if the queue is empty.
     first_deadline: Option<Instant>,
 }
 
@@ -149,12 +152,12 @@ impl<T> BatchQueue<T> {
         Some(ready_at.map_or(first_deadline, |at| at.min(first_deadline)))
     }
 
-    /// When the wait for returning clients ends.
+    /// Until when the next batch is held for clients that just got a response and will probably send again.
     pub(crate) fn client_wait_ends_at(&self, now: Instant) -> Instant {
         self.returning_clients.batch_ready_at(now, self.items.len())
     }
 
-    /// Records that this many results are being sent.
+    /// Records that `count` clients are getting their results, so that the next batch can wait for their next requests.
     pub(crate) fn record_responses(&mut self, now: Instant, count: usize) {
         self.returning_clients.record_responses(now, count);
     }
@@ -214,7 +217,8 @@ impl<T> BatchQueue<T> {
         }
     }
 
-    /// Records that an entry has completed. It counts as the oldest, which it is unless it failed.
+    /// Records that an entry has completed, and frees the window slots of the oldest entry in flight. Entries complete
+    /// in order unless they fail.
     pub(crate) fn finish_entry(&mut self) {
         let size = self.entries.pop_front();
         self.slots_taken -= size.expect("a finished entry was in flight").window_slots();
@@ -245,7 +249,7 @@ impl<T> BatchQueue<T> {
         self.items.drain(..).collect()
     }
 
-    /// No command that waits has its deadline before this.
+    /// A lower bound on the deadlines of the queued commands; `None` if the queue is empty.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.first_deadline
     }

@@ -1,33 +1,37 @@
-//! A batching heuristic: briefly delays the next log entry for clients that just got a response and will probably send again.
+//! A batching heuristic: briefly delays the next log entry for clients that just got a response and will probably send
+//! again.
 //!
-//! Most clients send their next request at once. So the next entry waits for most of them, for at most [`batch_delay_max`]. Otherwise
-//! clients would split into alternating groups, each also waiting for the other group's entry. If there are only a [`FULLY_AWAITED_GROUP_SIZES`], and
-//! they have usually been on time, it waits for all: a client that misses an entry waits for two.
+//! Most clients send their next request at once. So the next entry waits for most of them, for at most
+//! [`batch_delay_max`]. Otherwise clients would split into alternating groups, each also waiting for the other group's
+//! entry. If the number of clients is within [`FULLY_AWAITED_GROUP_SIZES`], and they have usually been on time, the
+//! entry waits for all of them, because a client that misses an entry has to wait for two.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The wait for up to five returning clients. It is also the resolution of timers.
+/// How long the next entry waits for up to five clients to send their next requests. Timers have the same resolution.
 pub(super) const BATCH_DELAY_BASE: Duration = Duration::from_millis(1);
 
-/// Responses are sent one after another, so more clients take longer to return.
+/// The longest time for which the next entry waits for `answered` clients to send again. It grows with their number,
+/// because responses are sent one after another.
 fn batch_delay_max(answered: usize) -> Duration {
     let answered = u32::try_from(answered).unwrap_or(u32::MAX);
     BATCH_DELAY_BASE * answered.clamp(5, 40) / 5
 }
 
-/// The group sizes for which all clients can return in time. Smaller groups need no wait, and prove nothing: the requests may be
-/// from other clients.
+/// The numbers of clients for which the next entry may wait for every client, because all can send again in time.
+/// Smaller groups need no wait, and say nothing about punctuality: the requests may be from other clients.
 const FULLY_AWAITED_GROUP_SIZES: RangeInclusive<usize> = 3..=16;
 
 /// The value of [`ReturningClients::on_time_rate`] if small groups always return in time.
 const CLIENT_ON_TIME_RATE_SCALE: u32 = 1_024;
-/// From this rate on, the whole group is awaited.
+/// The `on_time_rate` from which the next entry waits for every client of a small group.
 const CLIENT_ON_TIME_RATE_THRESHOLD: u32 = CLIENT_ON_TIME_RATE_SCALE * 3 / 5;
 
-/// How many of the returning clients to wait for. Not all: one that stays away would delay the others every time.
+/// How many of `all` returning clients the next entry waits for: three quarters. If it waited for all, a client that
+/// sends nothing more would delay the others every time.
 fn awaited_client_count(all: usize) -> usize {
     all * 3 / 4
 }
@@ -35,10 +39,10 @@ fn awaited_client_count(all: usize) -> usize {
 /// The clients that recently got a response.
 #[derive(Debug, Default)]
 pub(super) struct ReturningClients {
-    /// How many there are, and how many of them have not asked again in time.
+    /// How many clients recently got a response. `missing_count` of them have not sent another request in time.
     answered_count: usize,
     missing_count: usize,
-    /// Until when they are waited for.
+    /// Until when the next entry waits for the clients that recently got a response.
     wait_until: Option<Instant>,
     /// A moving average, with weight 1/8, of how often a small group fully returned in time.
     on_time_rate: u32,
@@ -52,7 +56,7 @@ impl ReturningClients {
         }
     }
 
-    /// Records that this many results are being sent.
+    /// Records that `count` clients are getting their results, and starts or joins the wait for their next requests.
     pub(super) fn record_responses(&mut self, now: Instant, count: usize) {
         if self.missing_count == 0 || self.wait_until.is_none_or(|until| until <= now) {
             if FULLY_AWAITED_GROUP_SIZES.contains(&self.answered_count) {
@@ -70,7 +74,8 @@ impl ReturningClients {
         self.missing_count += count;
     }
 
-    /// When that many queued commands may be proposed.
+    /// When a batch of `waiting` queued commands may be proposed: `now` if enough clients have sent again, otherwise
+    /// when the wait for them ends.
     pub(super) fn batch_ready_at(&self, now: Instant, waiting: usize) -> Instant {
         let all = waiting + self.missing_count;
         let awaited = if FULLY_AWAITED_GROUP_SIZES.contains(&all)

@@ -24,20 +24,21 @@ struct LeaderTerm {
     started_at: Duration,
 }
 
-/// Stamps entries.
+/// Produces the timestamps that this node puts on log entries while it is leader.
 #[derive(Debug)]
 pub(crate) struct LogClock {
     env: Arc<dyn Env>,
     node_id: u64,
     leader_term: Mutex<Option<LeaderTerm>>,
     wall: Mutex<MajorityWallClock>,
-    /// The previous leadership, kept until this one's first stamp. Only a planted bug reads it.
+    /// This node's previous period of leadership, kept until the current period's first timestamp. Only a planted bug
+    /// reads it.
     #[cfg(feature = "planted-bugs")]
     previous_term: Mutex<Option<LeaderTerm>>,
 }
 
 impl LogClock {
-    /// A clock of a node that does not lead.
+    /// Creates the clock of a node that is not the leader yet.
     pub(crate) fn new(env: Arc<dyn Env>, node_id: u64) -> LogClock {
         LogClock {
             env,
@@ -86,7 +87,8 @@ impl LogClock {
         }
     }
 
-    /// For the planted bug of that name: the leadership whose time is counted a second time.
+    /// For the planted bug `TimeCountedTwice`: returns the previous period of leadership, whose time the bug counts
+    /// again.
     #[cfg(feature = "planted-bugs")]
     fn planted_bug_recounted_term(&self) -> Option<LeaderTerm> {
         planted(Bug::TimeCountedTwice)
@@ -94,7 +96,7 @@ impl LogClock {
             .flatten()
     }
 
-    /// The time that measures a leadership: `now`, unless a planted bug changes it.
+    /// Returns the monotonic time `now`, or the wall time if the planted bug `WallClockForExpiry` is on.
     fn monotonic_unless_planted_bug(&self, now: Duration) -> Duration {
         if planted(Bug::WallClockForExpiry) {
             return Duration::from_millis(self.env.wall_ms());
@@ -107,7 +109,8 @@ impl LogClock {
         self.wall.lock().record_reading(node, reading);
     }
 
-    /// Combines the voters' readings. Called about once a second.
+    /// Reads this node's wall clock, and recomputes the majority's wall time from all voters' readings. Called about
+    /// once a second.
     pub(crate) fn update_majority_time(&self, voters: &[u64], state_wall_ms: u64) {
         let now = self.env.monotonic();
         let own = WallClockReading {
@@ -119,7 +122,7 @@ impl LogClock {
         wall.update_majority_time(voters, now, state_wall_ms);
     }
 
-    /// The wall time of a majority is known.
+    /// Whether this node has a recent estimate of the majority's wall time.
     pub(crate) fn knows_wall_time(&self) -> bool {
         self.wall
             .lock()
@@ -127,7 +130,7 @@ impl LogClock {
             .is_some()
     }
 
-    /// The wall time of a majority, if one was heard lately.
+    /// The majority's wall time in Unix milliseconds; `None` without recent clock readings from a quorum.
     pub(crate) fn majority_wall_ms(&self) -> Option<u64> {
         self.wall.lock().majority_time_at(self.env.monotonic())
     }
@@ -139,7 +142,7 @@ impl LogClock {
         Some(skew_to_seconds(apart))
     }
 
-    /// Time since some fixed moment.
+    /// This node's monotonic time, which counts from an arbitrary fixed moment.
     pub(crate) fn monotonic(&self) -> Duration {
         self.env.monotonic()
     }

@@ -6,13 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A reading that is older than this does not count.
+/// How long a reading of a node's wall clock, or the median of such readings, stays valid.
 const CLOCK_READING_TTL: Duration = Duration::from_secs(5);
-/// A step of more than this needs a second reading.
+/// The largest jump of the majority's wall time that is accepted at once. A larger jump needs a second reading.
 const UNCONFIRMED_JUMP_MS_MAX: u64 = 3_600_000;
-/// How long after the first one the second reading of a step comes.
+/// The minimum time between the first reading of a large clock jump and the reading that confirms the jump.
 const CLOCK_JUMP_RECHECK_DELAY: Duration = Duration::from_secs(5);
-/// How far the second reading of a step may be from the first, beyond the time between them.
+/// How far the reading that confirms a clock jump may differ from the first reading, after allowing for the time
+/// between the two.
 const CLOCK_JUMP_TOLERANCE_MS: u64 = 10_000;
 
 /// A node's wall time, and when it was read by this node's monotonic clock.
@@ -20,7 +21,7 @@ const CLOCK_JUMP_TOLERANCE_MS: u64 = 10_000;
 pub(crate) struct WallClockReading {
     /// Milliseconds since the Unix epoch.
     pub(crate) wall_ms: u64,
-    /// Monotonic time of this node.
+    /// This node's monotonic time when the wall clock was read.
     pub(crate) read_at: Duration,
 }
 
@@ -41,7 +42,7 @@ pub(crate) struct MajorityWallClock {
     pending_jump: Option<UnconfirmedClockJump>,
 }
 
-/// A large step that was seen once.
+/// A large jump of the majority's wall time that a second reading has not confirmed yet.
 #[derive(Debug)]
 struct UnconfirmedClockJump {
     reading: WallClockReading,
@@ -61,7 +62,8 @@ impl MajorityWallClock {
             .then(|| settled.extrapolated(now))
     }
 
-    /// Combines the voters' readings. `state_wall_ms` is the wall time in the state, or 0 if it has none.
+    /// Recomputes the majority's wall time from the voters' recent readings. `state_wall_ms` is the wall time in the
+    /// replicated state, or 0 if the state has none.
     pub(crate) fn update_majority_time(
         &mut self,
         voters: &[u64],

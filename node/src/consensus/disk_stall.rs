@@ -1,5 +1,5 @@
-//! Detects a stalled local disk. A leader then sends nothing, so that the others elect a new one: it could answer no write, but its
-//! appends would prevent an election.
+//! Detects a stalled local disk. A leader with a stalled disk sends nothing, so that the other nodes elect a new
+//! leader: it cannot answer any write, but its appends would prevent an election.
 
 use raft_store::SyncMonitor;
 use tokio::time::sleep;

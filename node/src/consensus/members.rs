@@ -12,13 +12,13 @@ use super::{Consensus, RaftStopped};
 /// Why the membership was not changed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum MembershipChangeError {
-    /// An earlier change, or the first entry of this leader, is not committed yet.
+    /// An earlier membership change, or this leader's first log entry, is not committed yet.
     #[error("an earlier change is in progress")]
     InProgress,
-    /// The change contradicts the membership.
+    /// openraft refused the change, because it is not valid for the current membership.
     #[error("{0}")]
     Refused(String),
-    /// It was proposed, but the result is unknown.
+    /// The membership change may have been proposed, and its result is unknown.
     #[error("the outcome is unknown")]
     OutcomeUnknown,
     /// Raft has stopped.
@@ -27,7 +27,7 @@ pub(crate) enum MembershipChangeError {
 }
 
 impl Consensus {
-    /// Adds a learner; nothing else waits for it.
+    /// Adds a learner, without waiting for its log to catch up.
     pub(crate) async fn add_learner(
         &self,
         id: u64,
@@ -52,13 +52,13 @@ impl Consensus {
             .await
     }
 
-    /// Removes a voter altogether.
+    /// Removes a voter from the cluster, without keeping it as a learner.
     pub(crate) async fn remove_voter(&self, id: u64) -> Result<(), MembershipChangeError> {
         self.change_membership(ChangeMembers::RemoveVoters(BTreeSet::from([id])), false)
             .await
     }
 
-    /// Replaces the addresses of members. Their instances must stay the same.
+    /// Replaces the addresses of members. Each member's instance ID must stay the same.
     pub(crate) async fn update_member_addresses(
         &self,
         members: BTreeMap<u64, Member>,
@@ -67,8 +67,8 @@ impl Consensus {
             .await
     }
 
-    /// Ends a change of the voters that an earlier leader left half done: the new set stays, and
-    /// voters that are not in it leave.
+    /// Completes a change of voters that an earlier leader left in joint consensus. `voters` becomes the only voter
+    /// set, and all other voters leave the cluster.
     pub(crate) async fn finish_joint_consensus(
         &self,
         voters: BTreeSet<u64>,

@@ -51,7 +51,7 @@ pub use self::timers::Timers;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("Raft has stopped: {reason}")]
 pub(crate) struct RaftStopped {
-    /// Why, as a clause.
+    /// Why Raft stopped, as a clause that follows "Raft has stopped:".
     pub(crate) reason: String,
 }
 
@@ -75,7 +75,7 @@ pub(crate) enum ProposalFailure {
 /// The result of a proposal.
 pub(crate) type ProposalOutcome = Result<Applied, ProposalFailure>;
 
-/// Raft on this node.
+/// The handle to this node's openraft instance.
 #[derive(Clone)]
 pub(crate) struct Consensus {
     raft: Raft<TypeConfig, Machine>,
@@ -94,7 +94,7 @@ impl fmt::Debug for Consensus {
 }
 
 impl Consensus {
-    /// The current leader, which rarely changes and can be awaited.
+    /// A receiver for changes of the leader and term, which are rare.
     pub(crate) fn leadership_watch(&self) -> watch::Receiver<LeadershipStatus> {
         self.leadership.clone()
     }
@@ -114,13 +114,13 @@ impl Consensus {
         self.quorum.lost.notified().await;
     }
 
-    /// The last index of the oldest snapshot that this node is sending to another: that one needs the
-    /// log from there on.
+    /// The last log index of the oldest snapshot that this node is sending to a peer; `None` if it is sending none. The
+    /// peer will need the log from that index on.
     pub(crate) fn oldest_snapshot_in_flight(&self) -> Option<u64> {
         self.snapshots_in_flight.oldest_snapshot_last_index()
     }
 
-    /// Whether there is anything in the log, or a vote.
+    /// Whether this node has any Raft log entry or has voted.
     ///
     /// # Errors
     /// Raft has stopped.
@@ -167,14 +167,15 @@ impl Consensus {
             };
             match written {
                 Ok(Ok(response)) => Ok(response.data),
-                // For an entry that it appended and later dropped, openraft returns `LogEntryDiscarded`.
+                // `ForwardToLeader` proves that the entry was never appended: for an entry that was appended and later
+                // dropped, openraft returns `LogEntryDiscarded`.
                 Ok(Err(ClientWriteError::ForwardToLeader(_))) => Err(ProposalFailure::NotAppended),
                 Ok(Err(_)) | Err(_) => Err(ProposalFailure::OutcomeUnknown),
             }
         })
     }
 
-    /// Takes a leader's entries.
+    /// Passes a leader's append request to Raft, and returns this node's reply.
     ///
     /// # Errors
     /// Raft has stopped.
@@ -202,9 +203,11 @@ impl Consensus {
         })
     }
 
-    /// The pre-vote: whether this node hears no leader, and its log is not longer than one that ends with `last`. It changes nothing.
+    /// Answers a pre-vote request without changing any state. Returns true if this node hears no leader, and its log is
+    /// not ahead of the candidate's log, which ends with `last`.
     pub(crate) async fn would_grant_pre_vote(&self, last: Option<LogIdRecord>) -> bool {
-        // The request has no term. A candidate that is behind learns the current one from the real vote.
+        // The pre-vote message carries no term, so pass the highest term, which openraft never rejects as outdated. A
+        // candidate that is behind learns the current term from the real vote.
         let request = VoteRequest::new(Vote::new(u64::MAX, 0), last.map(LogId::from));
         let response = self.raft.pre_vote(request).await;
         response.is_ok_and(|response| response.vote_granted)
@@ -218,8 +221,9 @@ impl Consensus {
         &self,
         vote: PeerVoteRequest,
     ) -> Result<VoteReply, RaftStopped> {
-        // A leader yields despite its lease. The candidate won a pre-vote or was asked to take over, and its term deposes this
-        // leader anyway.
+        // If this node is the leader, mark the request as a leadership transfer, so that openraft may grant the vote
+        // despite the leader lease. The candidate won a pre-vote or was asked to take over, and its higher term deposes
+        // this leader anyway.
         let leadership = self.leadership.borrow().clone();
         let own_vote = Vote::new_committed(leadership.term, *self.raft.node_id());
         let request = VoteRequest {
@@ -239,7 +243,7 @@ impl Consensus {
         })
     }
 
-    /// This node's vote, if it is newer than `vote`. Snapshots sent under `vote` are then refused.
+    /// Returns this node's Raft vote if it is newer than `vote`, in which case a snapshot sent under `vote` is refused.
     ///
     /// # Errors
     /// Raft has stopped.

@@ -40,7 +40,7 @@ const PIPELINING_PROTOCOL_MIN: u16 = 4;
 
 type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
 
-/// Makes openraft's clients.
+/// Creates the `PeerNetwork` through which openraft reaches each peer.
 #[derive(Clone)]
 pub(super) struct PeerNetworkFactory {
     pub(super) peers: Arc<PeerLinkRegistry>,
@@ -66,7 +66,8 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetworkFactory {
         }
     }
 
-    /// openraft sends a follower one heartbeat at a time, so an unanswered one must end before the follower misses the next.
+    /// Creates a client for heartbeats, with a short timeout. openraft sends a follower one heartbeat at a time, so an
+    /// unanswered heartbeat must time out before the follower misses the next.
     async fn new_heartbeat_client(&mut self, node: u64, member: &Member) -> PeerNetwork {
         PeerNetwork {
             append_timeout: self.timers.election().0,
@@ -84,19 +85,22 @@ pub(super) struct PeerNetwork {
 }
 
 impl PeerNetwork {
-    /// Looked up each time: a link can end while its peer stays.
+    /// Returns the link of this kind to the peer. It is looked up on every call, because a link can end while the peer
+    /// is still a member.
     fn link(&self, kind: LinkKind) -> PeerLink {
         self.factory.peers.get_or_create_link(&self.target, kind)
     }
 
-    /// The link for appends, unless this leader must be silent (invariant 5).
+    /// Returns the link for appends to the peer. Fails if this leader's disk is stalled or it cannot reach a quorum,
+    /// because it must then stay silent (invariant 5 of `consensus`).
     fn append_link(&self) -> Result<PeerLink, CallError> {
         if self.factory.disk.is_stalled() {
             return Err(CallError::NotSent("this node's disk is stalled".to_owned()));
         }
         let link = self.link(LinkKind::Raft);
         if self.factory.quorum.is_cut_off() {
-            // A link reconnects only for a request. A pre-vote renews no lease, and its reply counts as contact.
+            // Probe the peer with a pre-vote, because a link reconnects only when it has a request to send. Unlike an
+            // append, a pre-vote renews no leader lease, but its reply counts as contact with the peer.
             let deadline = Instant::now() + self.factory.timers.heartbeat();
             drop(link.start_call(&Request::WouldVote { last: None }, deadline));
             return Err(CallError::NotSent(
@@ -137,7 +141,7 @@ impl AppendLink for PeerNetwork {
     fn notify(&self, append: AppendRequest) {
         if let Ok(link) = self.append_link() {
             let deadline = Instant::now() + self.factory.timers.heartbeat();
-            // If it is lost, the next append or heartbeat carries the commit index.
+            // Ignore a failure: if this append is lost, the next append or heartbeat carries the commit index.
             drop(link.send_oneway(&Request::Append(append), deadline));
         }
     }
@@ -164,7 +168,7 @@ impl NetStreamAppend<TypeConfig> for PeerNetwork {
             committed: request.leader_commit.map(Into::into),
         });
         let results = send_appends(self.clone(), appends).map_err(|error| match error {
-            // openraft retries this kind of error at once, and the other after a backoff.
+            // openraft retries after a `Network` error at once, and after an `Unreachable` error only after a backoff.
             AppendStreamError::OutOfOrder => RPCError::Network(NetworkError::new(&error)),
             AppendStreamError::Call(_) | AppendStreamError::InvalidReply => {
                 unreachable_error(&error)
@@ -204,7 +208,8 @@ impl NetVote<TypeConfig> for PeerNetwork {
             .call_voter(&Request::WouldVote { last }, &option)
             .await?
         {
-            // The reply has no vote. openraft would adopt a higher one, so it gets the lowest.
+            // The pre-vote reply carries no vote, but openraft needs one. Pass the lowest vote, because openraft would
+            // adopt a higher vote than its own.
             Reply::WouldVote { yes } => Ok(VoteResponse::new(Vote::new(0, 0), None, yes)),
             other => Err(unreachable_error(&unexpected_reply_error(&other))),
         }
@@ -229,7 +234,8 @@ impl NetSnapshot<TypeConfig> for PeerNetwork {
             let sent =
                 snapshot::send_snapshot_file(&link, vote.into(), snapshot.meta.into(), &file).await;
             if let Err(SnapshotSendError::Refused(_) | SnapshotSendError::Unreadable(_)) = &sent {
-                // Perhaps this node's own file is at fault: sending it again would not help.
+                // Have the store verify its snapshot again. If this node's own file is damaged, sending it again would
+                // not help.
                 self.factory.store.snapshot_recheck().await;
             }
             sent
@@ -246,7 +252,8 @@ impl NetSnapshot<TypeConfig> for PeerNetwork {
 }
 
 impl NetTransferLeader<TypeConfig> for PeerNetwork {
-    /// Released nodes do not know this message, so the replica transfers leadership itself.
+    /// Always fails: released binaries do not know openraft's transfer message, so `replica` transfers leadership with
+    /// its own request.
     async fn transfer_leader(
         &mut self,
         _request: TransferLeaderRequest<TypeConfig>,
@@ -264,12 +271,13 @@ impl NetBackoff<TypeConfig> for PeerNetwork {
     }
 }
 
-/// The last indexes of the snapshots that are being sent, each with how many receivers it has.
+/// The snapshots that this node is sending, as a map from a snapshot's last log index to its number of receivers.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotsInFlight(Mutex<BTreeMap<u64, usize>>);
 
 impl SnapshotsInFlight {
-    /// The last index of the oldest: its receiver needs the log from there on.
+    /// The last log index of the oldest snapshot being sent. That snapshot's receiver will need the log from this index
+    /// on.
     pub(super) fn oldest_snapshot_last_index(&self) -> Option<u64> {
         self.0.lock().keys().next().copied()
     }

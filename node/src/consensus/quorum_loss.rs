@@ -17,11 +17,14 @@ use tokio::time::{Instant, sleep};
 use super::{RaftStatus, Timers};
 use crate::peers::{PING_INTERVAL, PeerLinkRegistry};
 
-/// A voter counts as unreachable after this many ping intervals without a reply, unless the lease is longer.
+/// A voter counts as unreachable after this many ping intervals without a reply, or after the leader lease if that is
+/// longer.
 const SILENT_PING_INTERVALS: u32 = 3;
-/// A follower waits for a cut-off leader to fall silent, and for this many leases more, which allows two elections.
+/// How many leader leases a follower without a leader waits before it fails requests, on top of the time that a cut-off
+/// leader takes to fall silent. That is enough for two elections.
 const ELECTION_LEASES: u32 = 4;
-/// Requests fail only after this many checks in a row, because a process that was suspended has yet to read its replies.
+/// How many checks in a row must find this node cut off before it fails requests. A single check proves nothing,
+/// because a process that was suspended has yet to read its replies.
 const FAILED_CHECKS_MIN: u32 = 3;
 
 /// Observes this node's links to the voters.
@@ -30,14 +33,15 @@ pub(super) struct QuorumLossDetector {
     pub(super) node_id: u64,
     pub(super) timers: Timers,
     pub(super) peers: Arc<PeerLinkRegistry>,
-    /// Set once Raft has started.
+    /// This node's Raft status. It is set once Raft has started.
     pub(super) status: OnceLock<watch::Receiver<Arc<RaftStatus>>>,
     /// Notified once per heartbeat interval while this node is cut off from the quorum or its leader.
     pub(super) lost: Notify,
 }
 
 impl QuorumLossDetector {
-    /// Notifies `lost`, and logs a warning when a leader is cut off.
+    /// Checks once per heartbeat interval whether this node is cut off from the quorum or its leader, and if so
+    /// notifies `lost`. A leader that is cut off also logs a warning.
     pub(super) async fn announce_losses(&self) -> ! {
         let leaderless_max = self.silence_max() + self.timers.lease() * ELECTION_LEASES;
         let (mut failed_checks, mut led_at) = (0_u32, Instant::now());
@@ -79,7 +83,8 @@ impl QuorumLossDetector {
         !status.members.is_quorum(&reachable)
     }
 
-    /// When this node last heard its leader. A leader misses none, nor does a node that is in no cluster yet.
+    /// When this node last heard from its leader. Returns the current time on a leader and on a node that is in no
+    /// cluster yet, because neither waits for a leader.
     fn last_led_at(&self) -> Option<Instant> {
         let status = self.status.get()?.borrow();
         if status.leadership.is_me || status.members.all.is_empty() {

@@ -27,7 +27,8 @@ pub(crate) enum ReadIndexError {
 }
 
 impl Consensus {
-    /// The read index: it covers every write acknowledged before this call. A quorum confirms that this node is still leader.
+    /// Has a quorum confirm that this node is still leader, and returns a log index that covers every write
+    /// acknowledged before this call.
     ///
     /// # Errors
     /// This node is not the leader of a quorum, or Raft has stopped.
@@ -42,8 +43,8 @@ impl Consensus {
         }
     }
 
-    /// The read index without a round trip, if this node and the requesting follower are a quorum; `None` if they are not, or that
-    /// is unknown.
+    /// Returns the read index for a follower's request without asking other nodes, if this leader and that follower
+    /// form a quorum. Returns `None` if they do not, or if that is unknown.
     pub(crate) async fn read_index_for_follower(
         &self,
         node: u64,
@@ -63,7 +64,7 @@ impl Consensus {
         read.await.ok().flatten()
     }
 
-    /// The vote that this node has given by now.
+    /// Returns this node's current Raft vote.
     ///
     /// # Errors
     /// Raft has stopped.
@@ -75,12 +76,12 @@ impl Consensus {
     }
 }
 
-/// The leader's state.
+/// The parts of the leader's Raft state that decide whether it can give a follower a read index without a round trip.
 struct ReadIndexLeaderState<'a> {
-    /// Its vote for itself.
+    /// The leader's vote for itself.
     vote: VoteRecord,
     committed: Option<LogIdRecord>,
-    /// The newest in its log.
+    /// The newest membership in the leader's log.
     membership: &'a Membership<u64, Member>,
 }
 
@@ -88,14 +89,16 @@ impl ReadIndexLeaderState<'_> {
     fn read_index_for_follower(&self, node: u64, follower: FollowerVote) -> Option<u64> {
         let leadership = |vote: VoteRecord| (vote.term, vote.node);
         let follows = leadership(follower.vote) == leadership(self.vote);
-        // A node that was wiped or replaced may have voted again as another.
+        // Require the member's recorded instance ID: a node that was wiped or replaced may have voted again as another
+        // instance.
         let is_member = self
             .membership
             .get_node(&node)
             .is_some_and(|member| member.instance == follower.instance);
         let both = BTreeSet::from([self.vote.node, node]);
         let agree = is_quorum(self.membership.get_joint_config(), &both);
-        // Until it has committed an entry of its own, a leader does not know all that its predecessors committed.
+        // Use the commit index only if this leader wrote that entry. Until a leader has committed an entry of its own,
+        // it does not know everything that its predecessors committed.
         let committed = self
             .committed
             .filter(|id| (id.term, id.node) == leadership(self.vote));

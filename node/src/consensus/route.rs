@@ -13,9 +13,9 @@ use crate::peers::{PeerLink, PeerLinkRegistry, PeerTarget};
 /// Where a request for the leader goes.
 #[derive(Debug, Clone)]
 pub(crate) enum LeaderRoute {
-    /// This node is the leader; its id.
+    /// This node is the leader. The field is its id.
     Local(u64),
-    /// Another node is the leader; its id, and the link for calls to it.
+    /// Another node is the leader. The fields are its id and the link for calls to it.
     Peer(u64, PeerLink),
     /// No leader is known, or it has been silent for too long.
     NoLeader,
@@ -87,7 +87,7 @@ async fn wait_for_change_until<T>(value: &mut watch::Receiver<T>, until: Instant
             std::future::pending::<()>().await;
         }
     };
-    // Either way the caller checks again.
+    // Ignore a timeout, because the caller checks the value again in either case.
     drop(timeout_at(until, changed).await);
 }
 

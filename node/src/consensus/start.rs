@@ -12,11 +12,12 @@ use super::quorum_loss::QuorumLossDetector;
 use super::{Consensus, RaftStopped, Timers, status};
 use crate::peers::PeerLinkRegistry;
 
-/// Longest time that openraft gives the installation of a snapshot; the peers bound each chunk.
+/// openraft's timeout for installing a whole snapshot. The peer protocol has its own timeout for each chunk.
 const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_mins(10);
 
 impl Consensus {
-    /// Starts Raft on the current runtime. Run the second value as a task: it publishes this node's status until Raft stops.
+    /// Starts Raft on the current runtime. The caller must spawn the returned future, which publishes this node's
+    /// status until Raft stops.
     ///
     /// # Errors
     /// Raft rejected the stored log.
@@ -80,16 +81,18 @@ fn build_raft_config(timers: Timers, allow_log_reversion: bool) -> Result<Config
     Config {
         cluster_name: "ipam".to_owned(),
         heartbeat_interval: millis(timers.heartbeat()),
-        // A follower that has acknowledged so recent an append gets no heartbeat. Those for linearizable reads are always sent.
+        // Skip the heartbeat to a follower that has acknowledged an append within this interval. Heartbeats that
+        // confirm a linearizable read are always sent.
         heartbeat_min_interval: Some(millis(timers.heartbeat() / 5)),
         election_timeout_min: millis(election_min),
         election_timeout_max: millis(election_max),
         install_snapshot_timeout: millis(SNAPSHOT_INSTALL_TIMEOUT),
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        // A partitioned or briefly stalled node must not raise the term and depose a healthy leader.
+        // Use pre-votes, so that a partitioned or briefly stalled node cannot raise the term and depose a healthy
+        // leader.
         enable_pre_vote: Some(true),
-        // That would be an election without a pre-vote.
+        // Do not restore leadership after a restart, because that would be an election without a pre-vote.
         enable_leader_restore: Some(false),
         allow_log_reversion: Some(allow_log_reversion),
         ..Config::default()

@@ -18,7 +18,7 @@ pub(crate) struct LeadershipStatus {
     pub(crate) term: u64,
     /// The leader, if one is known.
     pub(crate) leader: Option<u64>,
-    /// Whether it is this node.
+    /// Whether this node is the leader.
     pub(crate) is_me: bool,
     /// Why Raft on this node has stopped, if it has.
     pub(crate) stopped: Option<String>,
@@ -29,7 +29,7 @@ pub(crate) struct LeadershipStatus {
 pub(crate) struct RaftStatus {
     /// The current term and leader.
     pub(crate) leadership: LeadershipStatus,
-    /// The vote that this node has given: the term, and to whom.
+    /// This node's Raft vote: the term, and the id of the node for which it voted.
     pub(crate) vote: (u64, u64),
     /// On a leader: when a quorum, itself included, was last known to follow it.
     pub(crate) quorum_contact_at: Option<Instant>,
@@ -39,7 +39,8 @@ pub(crate) struct RaftStatus {
     pub(crate) last_log_index: Option<u64>,
     /// The newest membership in the log, committed or not.
     pub(crate) members: Arc<Members>,
-    /// On a leader: how far each other member's log agrees with this one.
+    /// On a leader: for each other member's id, the highest index up to which that member's log is known to match the
+    /// leader's log.
     pub(crate) matched: BTreeMap<u64, Option<u64>>,
 }
 
@@ -53,14 +54,16 @@ impl RaftStatus {
     }
 }
 
-/// A membership.
+/// A Raft membership: the cluster's voters and learners.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Members {
-    /// The entry that set it.
+    /// The log entry that set this membership; `None` before the first membership.
     pub(crate) id: Option<LogId>,
-    /// Grows whenever another membership takes effect here, also when it is an older one again.
+    /// Counts the changes of membership that this node has seen. It also increases when the node reverts to an older
+    /// membership.
     pub(crate) serial: u64,
-    /// Sets of voters, each of which has to agree; more than one while voters change.
+    /// The sets of voters. A quorum needs a majority of each set, and there is more than one set only while the voters
+    /// change.
     pub(crate) voters: Vec<BTreeSet<u64>>,
     /// All members, learners included.
     pub(crate) all: BTreeMap<u64, Member>,
@@ -80,7 +83,7 @@ impl Members {
         }
     }
 
-    /// One more than the index of its entry; 0 before the first.
+    /// The version of this membership: its entry's log index plus 1, or 0 before the first membership.
     pub(crate) fn membership_version(&self) -> u64 {
         self.id.map_or(0, |id| id.index + 1)
     }
@@ -95,7 +98,7 @@ impl Members {
         is_quorum(&self.voters, ids)
     }
 
-    /// Every voter once.
+    /// The ids of the voters in all voter sets.
     pub(crate) fn voter_ids(&self) -> BTreeSet<u64> {
         self.voters.iter().flatten().copied().collect()
     }
@@ -109,7 +112,8 @@ pub(super) fn is_quorum(voters: &[BTreeSet<u64>], ids: &BTreeSet<u64>) -> bool {
             .all(|set| set.intersection(ids).count() > set.len() / 2)
 }
 
-/// The task that publishes the status, and its receivers.
+/// Returns the task that publishes this node's Raft status, a receiver for the leadership, and a receiver for the whole
+/// status.
 pub(super) fn status_publisher(
     mut metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
 ) -> (
@@ -176,7 +180,7 @@ fn status_from_metrics(metrics: &RaftMetrics<TypeConfig>, before: &RaftStatus) -
     RaftStatus {
         leadership: LeadershipStatus {
             term: metrics.current_term,
-            // No node leads in term 0, in which a cluster is formed or restored.
+            // Report no leader in term 0. That term is only used to form or restore a cluster, and no node leads in it.
             leader: metrics.current_leader.filter(|_| metrics.current_term > 0),
             is_me,
             stopped: metrics

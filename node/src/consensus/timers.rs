@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Heartbeats and elections.
+/// A timing profile, which sets Raft's heartbeat interval and election timeouts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Timers {
     /// Heartbeat 100 ms, election 200 to 300 ms: a dead leader is replaced within 0.75 s.
@@ -29,7 +29,7 @@ impl Timers {
         }
     }
 
-    /// A log sync that takes longer than this is a stall, and the leader steps down.
+    /// The longest time that a sync of the log may take before the disk counts as stalled. A leader then steps down.
     pub fn sync_max(self) -> Duration {
         self.election().0
     }

@@ -19,7 +19,7 @@ pub(crate) struct LocalNode {
     node_id: u64,
     instance: u128,
     http_url: String,
-    /// The data directory had a restored backup when the node started.
+    /// Whether the data directory held a restored backup when the node started.
     holds_restore: bool,
     /// The configured initial members and their addresses.
     initial_members: BTreeMap<u64, String>,
@@ -31,7 +31,7 @@ pub(crate) struct LocalNode {
 }
 
 impl LocalNode {
-    /// This node before Raft has started.
+    /// Creates this node's identity before Raft has started.
     pub(crate) fn new(
         directory: Arc<Directory>,
         http_url: String,
@@ -54,7 +54,7 @@ impl LocalNode {
         }
     }
 
-    /// Connects this to Raft's status once Raft has started.
+    /// Gives this identity access to Raft's status. Called once, after Raft has started.
     pub(crate) fn attach_raft_status(&self, status: watch::Receiver<Arc<RaftStatus>>) {
         assert!(self.status.set(status).is_ok(), "Raft starts once");
     }
@@ -64,28 +64,28 @@ impl LocalNode {
         self.node_id
     }
 
-    /// The id of its directory.
+    /// The instance ID of this node's data directory.
     pub(crate) fn instance_id(&self) -> u128 {
         self.instance
     }
 
-    /// Where clients reach it.
+    /// The URL at which clients reach this node.
     pub(crate) fn http_url(&self) -> &str {
         &self.http_url
     }
 
-    /// Its cluster, once it is known.
+    /// The ID of this node's cluster; `None` until the node has formed or joined a cluster.
     pub(crate) fn cluster_id(&self) -> Option<u128> {
         *self.cluster.borrow()
     }
 
-    /// Its cluster, to wait for.
+    /// A receiver with which to wait until this node knows its cluster's ID.
     pub(crate) fn cluster_id_watch(&self) -> watch::Receiver<Option<u128>> {
         self.cluster.subscribe()
     }
 
-    /// The id under which this node may form a cluster: `drawn`, or one that it generated earlier; `None` if it has joined a
-    /// cluster. The id is on disk when this returns.
+    /// Returns the id under which this node may form a cluster: the id that it generated earlier, or else the random
+    /// `drawn`. The id is on disk when this returns. Returns `None` if the node has joined a cluster.
     pub(crate) fn generate_cluster_id(&self, drawn: u128) -> io::Result<Option<u128>> {
         let own = self
             .directory

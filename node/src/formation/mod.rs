@@ -38,29 +38,29 @@ const PROBE_ROUND_INTERVAL: Duration = Duration::from_millis(200);
 /// This node's progress in forming or joining a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum FormationState {
-    /// It has a log, and takes part.
+    /// This node has a Raft log, and takes part in a cluster.
     InCluster,
-    /// It waits, for the reason given.
+    /// This node is waiting to form or join a cluster. The string says why.
     Waiting(String),
 }
 
 /// The dependencies of cluster formation.
 pub(crate) struct ClusterFormation {
-    /// Generates the cluster id.
+    /// The source of randomness for the cluster id.
     pub(crate) env: Arc<dyn Env>,
-    /// Reaches the others.
+    /// The network through which the other initial members are probed.
     pub(crate) net: Arc<dyn Net>,
-    /// This node.
+    /// This node's identity.
     pub(crate) local: Arc<LocalNode>,
-    /// Its log.
+    /// This node's Raft instance.
     pub(crate) consensus: Consensus,
     /// The initial members by id, which may or may not include this node.
     pub(crate) initial_members: BTreeMap<u64, String>,
-    /// A restored state with which the cluster forms, instead of an empty one.
+    /// The restored state with which the cluster forms; `None` if it forms with an empty state.
     pub(crate) pending_restore: Option<PendingRestore>,
-    /// The store into which that state is installed.
+    /// The store into which a restored state is installed.
     pub(crate) store: StoreControl,
-    /// Where the situation is published.
+    /// Publishes this node's progress in forming or joining a cluster.
     pub(crate) state: watch::Sender<FormationState>,
 }
 
@@ -117,7 +117,8 @@ impl ClusterFormation {
         }
     }
 
-    /// The other members' details if this node is to form the cluster, otherwise why it waits.
+    /// Decides from the other initial members' replies whether this node forms the cluster. Returns their details if it
+    /// does, and otherwise the reason to wait.
     fn check_may_form_cluster(
         &self,
         answers: Vec<(u64, Result<Welcome, DialError>)>,
@@ -185,13 +186,14 @@ impl ClusterFormation {
         .to_string()
     }
 
-    /// Forms the cluster, or returns why it must wait.
+    /// Forms the cluster and returns `None`, or returns the reason why this node must wait.
     async fn form_cluster_or_wait_reason(
         &self,
         infos: Vec<NodeInfo>,
     ) -> Result<Option<String>, RaftStopped> {
         let me = self.local.node_id();
-        // While the others were probed, a cluster may have added this node.
+        // A cluster may have added this node while it probed the other members. `generate_cluster_id` then returns
+        // `None`.
         let cluster = match self.local.generate_cluster_id(self.env.random_u128()) {
             Ok(Some(cluster)) => cluster,
             Ok(None) => {
@@ -246,7 +248,8 @@ impl ClusterFormation {
     ) -> Result<(), String> {
         let snapshot = restored.snapshot(&self.store, members).await;
         let (meta, file) = snapshot.map_err(|error| format_error_chain(&error))?;
-        // It must outrank this node's initial vote, which is for itself in the same term.
+        // Install the snapshot under a vote that outranks this node's initial vote, which is for itself in the same
+        // term 0.
         let before_the_first = VoteRecord {
             term: 0,
             node: u64::MAX,

@@ -23,28 +23,28 @@ pub(super) type ReadHalf = SplitStream<FramedConnection>;
 /// The half of a connection that messages are written to.
 pub(super) type WriteHalf = SplitSink<FramedConnection, Bytes>;
 
-/// How long a connection may take to be made, hello included.
+/// The timeout for connecting to a peer, including the handshake.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long the other side may take to read what is written.
+/// The timeout for a write to a peer's connection, which blocks if the peer does not read.
 const PEER_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// This node's identity, as connections need it. They may set its cluster, once.
+/// This node's identity, as peer connections need it. A connection may also make the node join a cluster, once.
 pub(crate) trait LocalIdentity: Send + Sync + 'static {
     /// The identity that this node presents in a handshake.
     fn node_info(&self) -> NodeInfo;
 
-    /// The instance that the membership has under an id.
+    /// The instance ID that the membership records for `node`; `None` if that node is not a member.
     fn instance_id_of_member(&self, node: u64) -> Option<u128>;
 
     /// The addresses of a node in the membership and in the configuration. Its certificate must name one of them.
     fn trusted_node_addresses(&self, node: u64) -> Vec<String>;
 
-    /// The same, and the address that the node itself has reported.
+    /// The addresses from `trusted_node_addresses`, plus the address that the node itself has reported.
     fn known_node_addresses(&self, node: u64) -> Vec<String> {
         self.trusted_node_addresses(node)
     }
 
-    /// One more than the log index of the newest membership. When it changes, handshakes must be validated again.
+    /// A number that changes whenever the membership changes. Handshakes must then be validated again.
     fn membership_version(&self) -> u64;
 
     /// Durably joins a cluster. Call this only on a node that has none.
@@ -54,7 +54,7 @@ pub(crate) trait LocalIdentity: Send + Sync + 'static {
     fn adopt_cluster_id(&self, cluster: u128) -> io::Result<()>;
 }
 
-/// Why there is no connection.
+/// Why connecting to a peer failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum DialError {
     /// The peer did not respond in time.
@@ -68,26 +68,26 @@ pub(crate) enum DialError {
     Refused(Refusal),
 }
 
-/// The peer ended the TLS handshake as a node without certificates does.
+/// The error for a peer that ended the TLS handshake in the way that a node without certificates does.
 #[derive(Debug, Error)]
 #[error(
     "the peer does not speak TLS, which this node requires, or it is down behind a proxy; {TLS_MIGRATION_HINT}"
 )]
 pub(super) struct PeerWithoutTls;
 
-/// Where a connection leads.
+/// The peer that a connection is meant to reach.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PeerTarget {
     /// The expected node id.
     pub(crate) node: u64,
     /// The expected instance id; `None` only for a probe of one address.
     pub(crate) instance: Option<u128>,
-    /// Its address.
+    /// The peer's address, as `HOST:PORT`.
     pub(crate) address: String,
 }
 
-/// Connects and says hello. A member may have moved, so all its known addresses are tried at once; the hello
-/// makes sure that the one that answers is the same node with the same data directory.
+/// Connects to a peer and performs the handshake. A member may have moved, so all its known addresses are tried at
+/// once. The handshake ensures that the responder is the expected node with the expected data directory.
 pub(super) async fn dial(
     net: &dyn Net,
     local: &dyn LocalIdentity,
@@ -117,7 +117,8 @@ pub(super) async fn dial(
             Err(error) => errors.push(error),
         }
     }
-    // An answer of the node itself explains more than silence, or than another node at an outdated address.
+    // Report the most informative error. An answer from the node itself explains more than another node at an outdated
+    // address, which explains more than silence.
     let error = errors.into_iter().max_by_key(|error| match error {
         DialError::Unreachable(_) => 0,
         DialError::Refused(Refusal::OtherNode { .. }) => 1,
@@ -153,7 +154,7 @@ async fn dial_single_address(
     }
 }
 
-/// Asks the node at an address who it is.
+/// Connects to `address` only for a handshake, and returns the identity that the node there presents.
 pub(crate) async fn probe_node_identity(
     net: &dyn Net,
     local: &dyn LocalIdentity,
@@ -170,7 +171,8 @@ pub(crate) async fn probe_node_identity(
         .map(|(_, welcome)| welcome)
 }
 
-/// Asks a member who it is, at any of its addresses. An answer from another data directory is an error.
+/// Returns the identity that a member presents in a handshake, at any of its addresses. Fails if the node has another
+/// data directory than the membership records.
 pub(crate) async fn probe_member(
     net: &dyn Net,
     local: &dyn LocalIdentity,
@@ -221,7 +223,7 @@ async fn connect_and_handshake(
     }
 }
 
-/// Reads a message that has one part.
+/// Reads a message that consists of a single frame, as handshake messages do.
 pub(super) async fn read_single_frame_message(
     frames: &mut FramedConnection,
 ) -> io::Result<PeerMessage> {
@@ -235,7 +237,7 @@ pub(super) async fn read_single_frame_message(
     })
 }
 
-/// Writes a message and waits until it has left.
+/// Encodes and writes a handshake message, and flushes the connection.
 pub(super) async fn write_handshake_message<T: Record>(
     frames: &mut FramedConnection,
     kind: FrameKind,

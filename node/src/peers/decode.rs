@@ -13,9 +13,9 @@ use super::wire::{Reply, Request};
 /// A decoded message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DecodedMessage {
-    /// Its contents.
+    /// The message's contents, in `Debug` format.
     pub content: String,
-    /// The frames in which it would be sent.
+    /// The frames that result from encoding the message again.
     pub frames: Bytes,
 }
 
@@ -49,7 +49,8 @@ fn decode_by_kind(message: PeerMessage) -> Option<DecodedMessage> {
 
 fn decode_and_reencode<T: Record + Debug>(message: &PeerMessage) -> Option<DecodedMessage> {
     let record: T = codec::decode(&message.payload).ok()?;
-    // A message that was decoded within the limits can be encoded again, since numbers do not grow.
+    // Encoding cannot exceed the size limits that decoding enforced, because no number gets longer when it is encoded
+    // again.
     let payload = codec::encode(&record).ok()?.into();
     let (kind, id) = (message.kind, message.id);
     Some(to_decoded_message(

@@ -16,8 +16,8 @@ use super::handshake::{LinkKind, NodeInfo};
 use super::link::PeerLink;
 use super::net::Net;
 
-/// The links to all peers. A link belongs to one instance at one address: a member that comes
-/// back with another directory has other links.
+/// The links to all peers. Each link is for one instance ID at one address, so a member that comes back with another
+/// data directory gets new links.
 pub(crate) struct PeerLinkRegistry {
     net: Arc<dyn Net>,
     local: Arc<dyn LocalIdentity>,
@@ -31,12 +31,12 @@ struct RegisteredLink {
     target: PeerTarget,
     link: PeerLink,
     stop: CancellationToken,
-    /// When it was last requested.
+    /// When `get_or_create_link` last returned this link.
     requested_at: Instant,
 }
 
-/// How long a link to a non-member is kept after it was requested. The membership seen here may lack the newest member, and
-/// replication requests its link only once.
+/// How long a link to a non-member stays open after it was last requested. This node's view of the membership may still
+/// lack the newest member, and replication requests its link only once.
 const NON_MEMBER_LINK_TTL: Duration = Duration::from_secs(5);
 
 impl fmt::Debug for PeerLinkRegistry {
@@ -48,7 +48,7 @@ impl fmt::Debug for PeerLinkRegistry {
 }
 
 impl PeerLinkRegistry {
-    /// A directory whose links run on `runtime` until `stop` is cancelled.
+    /// Creates a registry whose links run on `runtime` until `stop` is cancelled.
     pub(crate) fn new(
         net: Arc<dyn Net>,
         local: Arc<dyn LocalIdentity>,
@@ -76,7 +76,8 @@ impl PeerLinkRegistry {
         &self.local
     }
 
-    /// The link to a peer for a purpose. One to another instance or address under the same id ends.
+    /// Returns the link of this kind to a peer, and creates it if needed. An existing link to the same node id is
+    /// closed and replaced if its instance ID or address differs.
     pub(crate) fn get_or_create_link(&self, target: &PeerTarget, kind: LinkKind) -> PeerLink {
         let mut links = self.links.lock();
         if let Some(entry) = links.get_mut(&(target.node, kind)) {
@@ -131,10 +132,10 @@ impl PeerLinkRegistry {
         last.and_then(|(_, entry)| entry.link.peer_node_info())
     }
 
-    /// Why a peer refuses this node, or is refused, if it is so.
+    /// Why the handshake with a peer fails, whichever side refuses; `None` if it does not fail.
     pub(crate) fn refusal_reason(&self, node: u64) -> Option<DialError> {
         let links = self.links.lock();
-        // Reports use this link every second; the state of the others may be outdated.
+        // Prefer the `Calls` link, which reports use every second. The state of the other links may be outdated.
         let mut of_node = links.range((node, LinkKind::Probe)..=(node, LinkKind::Snapshot));
         let current = links.get(&(node, LinkKind::Calls));
         current

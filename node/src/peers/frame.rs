@@ -31,7 +31,7 @@ const MORE_FRAMES_FLAG: u8 = 1;
 /// A connection that carries frames.
 pub(crate) type FramedConnection = Framed<BoxStream, LengthDelimitedCodec>;
 
-/// Wraps a connection.
+/// Wraps a byte stream, so that it reads and writes length-prefixed frames.
 pub(crate) fn framed_connection(stream: BoxStream) -> FramedConnection {
     Framed::new(stream, frame_codec())
 }
@@ -50,11 +50,11 @@ pub(crate) enum FrameKind {
     Hello,
     /// The answer to a hello that was accepted.
     Welcome,
-    /// The answer to a hello that was not; the connection ends.
+    /// The answer to a hello that was refused. The connection then ends.
     Refused,
     /// A request; its reply has the same id.
     Request,
-    /// An answer.
+    /// The reply to a request.
     Reply,
     /// A keepalive, which the connection itself answers.
     Ping,
@@ -95,11 +95,11 @@ pub(crate) const ONEWAY_MESSAGE_ID: u64 = 0;
 /// A whole message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PeerMessage {
-    /// Its kind.
+    /// The kind of the message's frames.
     pub(crate) kind: FrameKind,
-    /// Ties a reply to its request, or [`ONEWAY_MESSAGE_ID`].
+    /// The ID that ties a reply to its request, or [`ONEWAY_MESSAGE_ID`] if no reply is expected.
     pub(crate) id: u64,
-    /// Its encoded contents.
+    /// The message's encoded contents.
     pub(crate) payload: Bytes,
 }
 
@@ -145,10 +145,10 @@ pub(crate) struct MessageAssembler {
 }
 
 impl MessageAssembler {
-    /// Takes a frame; the message, if it is complete with this.
+    /// Adds a frame. Returns the whole message if this frame completes it, and otherwise `None`.
     ///
     /// # Errors
-    /// `InvalidData` for a frame that cannot be understood or would exceed the bound.
+    /// `InvalidData` for a frame that cannot be understood or would make the message exceed `MESSAGE_BYTES_MAX`.
     pub(crate) fn push(&mut self, mut frame: BytesMut) -> io::Result<Option<PeerMessage>> {
         if frame.len() < FRAME_HEADER_BYTES {
             return Err(invalid_data_error("the frame is shorter than its header"));

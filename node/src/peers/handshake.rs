@@ -17,53 +17,54 @@ use std::fmt;
 use allocator::planted_bugs::{Bug, planted};
 use serde::{Deserialize, Serialize};
 
-/// The lowest and highest peer protocol version that this binary supports: that of the previous release, and its own. A release
-/// adds at most one version, and a new request is sent only to peers that support it.
+/// The lowest and highest peer protocol version that this binary supports: that of the previous release, and its own. A
+/// release adds at most one version, and a new request is sent only to peers that support it.
 ///
 /// | version | what it added |
 /// |---|---|
 /// | 1 | |
-/// | 2 | digests are compared, a node sends its state to one that has lost its own, nodes stop in turn, and one can be made to lead |
+/// | 2 | state digests are compared; a damaged node gets a peer's state; nodes stop one at a time; a chosen node can be made leader |
 /// | 3 | nodes report their version and address; a node whose log has diverged can be rebuilt |
 /// | 4 | a follower syncs consecutive appends together, so a leader may send it several at once |
 /// | 5 | nodes share the times of the last backups |
 pub(crate) const PROTOCOL_VERSION_RANGE: (u16, u16) = (1, 5);
 
-/// What a connection is for. Each kind has its own socket, so that none delays another.
+/// The purpose of a connection to a peer. Each kind has its own socket, so that one kind of traffic cannot delay
+/// another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum LinkKind {
-    /// Only the answer to the hello is wanted.
+    /// Only performs the handshake, to learn the peer's identity.
     Probe,
-    /// Votes, appends and heartbeats.
+    /// Carries Raft's votes, appends and heartbeats.
     Raft,
-    /// Forwarded commands, read indexes, reports, changes of the membership.
+    /// Carries forwarded commands, read indexes, reports and membership changes.
     Calls,
-    /// A snapshot as a stream.
+    /// Carries the chunks of a snapshot.
     Snapshot,
 }
 
 /// The identity and versions that a node presents in a handshake.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeInfo {
-    /// Lowest peer protocol version that it speaks.
+    /// The lowest peer protocol version that the node supports.
     pub(crate) protocol_min: u16,
-    /// Highest peer protocol version that it speaks.
+    /// The highest peer protocol version that the node supports.
     pub(crate) protocol_max: u16,
-    /// The version at which its state writes.
+    /// The state version that is active on the node.
     pub(crate) state_active: u32,
-    /// The highest version that it knows.
+    /// The highest state version that the node's binary supports.
     pub(crate) state_known: u32,
-    /// Its cluster; `None` for a directory that belongs to none yet.
+    /// The ID of the node's cluster; `None` if its data directory belongs to no cluster yet.
     pub(crate) cluster: Option<u128>,
-    /// Its id.
+    /// The node's id.
     pub(crate) node: u64,
-    /// The id of its directory.
+    /// The instance ID of the node's data directory.
     pub(crate) instance: u128,
-    /// One more than the log index of the newest membership that it knows; 0 for none.
+    /// The log index of the newest membership that the node knows, plus 1; 0 if it knows no membership.
     pub(crate) membership: u64,
-    /// Where clients reach it.
+    /// The URL at which clients reach the node.
     pub(crate) http_url: String,
-    /// The ids of the initial members in its configuration.
+    /// The ids of the initial members in the node's configuration.
     pub(crate) named: Vec<u64>,
 }
 
@@ -75,9 +76,9 @@ pub(crate) struct Hello {
     pub(crate) info: NodeInfo,
     /// The purpose of the connection.
     pub(crate) link: LinkKind,
-    /// The node that it means to reach.
+    /// The id of the node that the sender expects to reach.
     pub(crate) to_node: u64,
-    /// The directory that it means to reach; `None` only in a probe.
+    /// The instance ID of the data directory that the sender expects to reach; `None` only in a probe.
     pub(crate) to_instance: Option<u128>,
 }
 
@@ -94,53 +95,53 @@ pub(crate) struct Welcome {
 /// Why a hello was not accepted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Refusal {
-    /// No peer protocol version that both speak.
+    /// The two nodes have no peer protocol version in common.
     Protocol {
         /// The lowest version that the refusing node supports.
         min: u16,
         /// The highest version that the refusing node supports.
         max: u16,
     },
-    /// One of the two does not know the version at which the other's state writes.
+    /// One node's binary does not support the state version that is active on the other node.
     StateVersion {
-        /// The version that is active where it is higher.
+        /// The higher of the two nodes' active state versions.
         active: u32,
-        /// The highest version that the other one knows.
+        /// The highest state version that the older binary supports.
         known: u32,
     },
-    /// Another node answers at this address.
+    /// The node at this address is not the node that the hello expected.
     OtherNode {
         /// The node that answers.
         node: u64,
     },
     /// The node has another directory than the membership says: it was wiped or replaced.
     OtherInstance {
-        /// The node.
+        /// The id of the node whose data directory differs.
         node: u64,
-        /// The directory that it has.
+        /// The instance ID of the data directory that the node actually has.
         instance: u128,
     },
-    /// The two belong to different clusters.
+    /// The two nodes belong to different clusters.
     OtherCluster {
         /// The cluster of the refusing node.
         cluster: u128,
     },
     /// The refusing node has no cluster yet, and this hello cannot make it join one.
     NotFormed,
-    /// An empty directory asked to take part in a cluster that is formed.
+    /// The connecting node has an empty data directory, and the refusing node's cluster is already formed.
     EmptyDirectory {
-        /// The cluster.
+        /// The ID of the refusing node's cluster.
         cluster: u128,
         /// The connecting node.
         node: u64,
-        /// Whether the id is a member's, whose directory was another.
+        /// Whether the connecting node's id belongs to a member, which had another data directory.
         member: bool,
     },
     /// The connecting node is not a member.
     NotAMember {
         /// The connecting node.
         node: u64,
-        /// The directory that the membership has under this id, if any.
+        /// The instance ID that the membership records for the connecting node's id; `None` if no member has that id.
         member_instance: Option<u128>,
     },
     /// The hello came in plaintext, and the refusing node accepts only TLS.
@@ -215,11 +216,12 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// How nodes with and without TLS can form one cluster.
+/// The hint in error messages on how nodes with and without TLS can form one cluster.
 pub(crate) const TLS_MIGRATION_HINT: &str =
     "until all nodes have certificates, start those that have one with --allow-plain";
 
-/// The remedy if too few members have data to elect a leader, which `cluster replace` needs.
+/// The hint in error messages if too few members have data to elect a leader. `ipamctl cluster replace` cannot help
+/// then, because it needs a leader.
 pub(crate) const MAJORITY_DATA_LOST_HINT: &str = "a majority of the members have empty or replaced data directories, so there can be no \
     leader; keep the remaining data, and follow \"A majority has lost its disks\" in docs/guides/backup.md";
 
@@ -236,18 +238,18 @@ pub(crate) fn add_member_hint(node: u64) -> String {
 /// The local state against which a handshake is validated.
 #[derive(Debug, Clone)]
 pub(crate) struct LocalHandshakeState<'a> {
-    /// This node.
+    /// This node's identity and versions.
     pub(crate) info: &'a NodeInfo,
-    /// The instance that the membership has under the peer's id.
+    /// The instance ID that the membership records for the peer's node id; `None` if the peer is not a member.
     pub(crate) peer_as_member: Option<u128>,
 }
 
 /// What to do with a connection that is accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HandshakeAcceptance {
-    /// Accept it.
+    /// Accept the connection.
     Accept,
-    /// Join this cluster, then accept it.
+    /// Join the cluster with this ID, then accept the connection.
     Adopt(u128),
 }
 
@@ -300,7 +302,8 @@ pub(crate) fn check_hello(
 /// Validates the reply to this node's hello: it must come from the expected node.
 pub(crate) fn check_welcome(us: &Hello, peer: &NodeInfo) -> Result<(), Refusal> {
     if !shares_protocol_version(&us.info, peer) {
-        // Built here, since the useful information is the peer's versions.
+        // Build the refusal from the peer's protocol versions, not this node's, because those are what the operator
+        // needs to see.
         return Err(protocol_refusal(peer));
     }
     if peer.node != us.to_node {
@@ -329,7 +332,7 @@ fn shares_protocol_version(us: &NodeInfo, peer: &NodeInfo) -> bool {
     us.protocol_min <= peer.protocol_max && peer.protocol_min <= us.protocol_max
 }
 
-/// The refusal for a peer that shares no protocol version with this node.
+/// A `Refusal::Protocol` that states the range of protocol versions in `info`.
 fn protocol_refusal(info: &NodeInfo) -> Refusal {
     Refusal::Protocol {
         min: info.protocol_min,

@@ -30,16 +30,17 @@ use super::handshake::{LinkKind, NodeInfo, Refusal};
 use super::net::Net;
 use super::wire::{Reply, Request};
 
-/// Calls that wait for the link's task; one more is refused without having been sent.
+/// Maximum number of calls that wait for a link's task. Further calls fail with `Congested`, and are not sent.
 const QUEUED_CALLS_MAX: usize = 1_024;
-/// Pause between attempts to connect, doubled from the first to the last.
+/// The first and the longest pause between attempts to connect. The pause doubles after each failed attempt.
 const RECONNECT_BACKOFF_RANGE: (Duration, Duration) =
     (Duration::from_millis(50), Duration::from_millis(400));
-/// Pause after a refusal, which only a person or a change of the membership can end.
+/// The pause before reconnecting after a refused handshake. It is long, because only an operator or a membership change
+/// can remove the cause.
 const REDIAL_DELAY_AFTER_REFUSAL: Duration = Duration::from_secs(1);
 /// The ping interval.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(500);
-/// Longest silence.
+/// How long a link may receive nothing from its peer before it closes the connection.
 const PEER_IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 const CALL_STATE_QUEUED: u8 = 0;
@@ -49,16 +50,16 @@ const CALL_STATE_ABANDONED: u8 = 2;
 /// Why a call has no reply.
 #[derive(Debug, Clone, Error)]
 pub(crate) enum CallError {
-    /// The link's queue is full, so it was not sent.
+    /// The call was not sent, because the link's queue is full.
     #[error("not sent: the link to the peer is congested")]
     Congested,
-    /// It was never written to a connection.
+    /// The call was never written to a connection.
     #[error("not sent: {0}")]
     NotSent(String),
     /// The peer, or this node, refuses the connection. Nothing was sent.
     #[error("refused: {0}")]
     Refused(Refusal),
-    /// It was written, and the reply did not come: it may or may not have had its effect.
+    /// The call was written, but no reply came. The peer may or may not have acted on the call.
     #[error("no reply: {0}")]
     NoReply(String),
 }
@@ -70,7 +71,8 @@ impl CallError {
     }
 }
 
-/// A handle on a link; cheap to clone. The link ends when its token is cancelled.
+/// A cheaply cloned handle to a link, the RPC channel to one peer. The link ends when its cancellation token is
+/// cancelled.
 #[derive(Debug, Clone)]
 pub(crate) struct PeerLink {
     calls: mpsc::Sender<PeerCall>,
@@ -90,12 +92,13 @@ struct PeerCall {
     payload: Bytes,
     deadline: Instant,
     stage: Arc<AtomicU8>,
-    /// `None` if no reply is wanted.
+    /// Delivers the reply to the caller; `None` for a one-way request.
     reply: Option<oneshot::Sender<Result<PeerMessage, CallError>>>,
 }
 
 impl PeerCall {
-    /// Whether the call may be written now; from then on it counts as sent.
+    /// Marks the call as sent, and returns true, unless its deadline has passed or its caller has abandoned it. The
+    /// call may be written only after a result of true.
     fn try_mark_sent(&self) -> bool {
         Instant::now() < self.deadline
             && self
@@ -111,7 +114,7 @@ impl PeerCall {
 
     fn complete(self, result: Result<PeerMessage, CallError>) {
         if let Some(reply) = self.reply {
-            // The caller may have been cancelled.
+            // Ignore a failed send: the caller may have been cancelled.
             drop(reply.send(result));
         }
     }
@@ -122,7 +125,7 @@ impl PeerCall {
 }
 
 impl PeerLink {
-    /// A link, and the task that has to be run for it.
+    /// Creates a link, and the task that owns its connection. The caller must spawn the task.
     pub(super) fn new(
         net: Arc<dyn Net>,
         local: Arc<dyn LocalIdentity>,
@@ -155,10 +158,11 @@ impl PeerLink {
         self.start_call(request, deadline)?.await
     }
 
-    /// Like [`PeerLink::call`], but queues the request before it returns, so that requests are sent in the order of these calls.
+    /// Like [`PeerLink::call`], but queues the request before it returns, so that requests are sent in the order of
+    /// these calls.
     ///
     /// # Errors
-    /// It was not queued.
+    /// The request could not be queued, and so was not sent.
     pub(crate) fn start_call(
         &self,
         request: &Request,
@@ -183,7 +187,8 @@ impl PeerLink {
             Ok(Err(_)) => "the link was closed",
             Err(_) => "the deadline has passed",
         };
-        // The link's task and this caller agree here on whether the call counts as sent.
+        // Atomically abandon the call unless the link's task has already marked it as sent, so that both sides agree on
+        // whether it was sent.
         match stage.compare_exchange(
             CALL_STATE_QUEUED,
             CALL_STATE_ABANDONED,
@@ -198,7 +203,7 @@ impl PeerLink {
     /// Sends a one-way request, which may be lost with the connection.
     ///
     /// # Errors
-    /// It was not queued.
+    /// The request could not be queued, and so was not sent.
     pub(crate) fn send_oneway(
         &self,
         request: &Request,
@@ -207,7 +212,8 @@ impl PeerLink {
         self.enqueue(request, deadline, None).map(drop)
     }
 
-    /// Queues a call for the link's task, and returns its progress.
+    /// Queues a call for the link's task. Returns the call's shared state, which holds one of the `CALL_STATE_*`
+    /// values.
     fn enqueue(
         &self,
         request: &Request,
@@ -251,7 +257,7 @@ impl PeerLink {
         *self.state.last_contact.lock()
     }
 
-    /// Why the last attempt to connect failed, if the peer was reachable.
+    /// Why the last attempt to connect failed; `None` if it succeeded, or if the peer was not reachable at all.
     pub(crate) fn refusal_reason(&self) -> Option<DialError> {
         self.state.refused.lock().clone()
     }
@@ -284,7 +290,7 @@ impl LinkTask {
                     *self.state.refused.lock() = None;
                     pause = RECONNECT_BACKOFF_RANGE.0;
                     let served = self.run_calls_on_connection(frames, first).await;
-                    // The peer may run another version when it reconnects.
+                    // Forget the peer's details, because the peer may run another version when the link reconnects.
                     *self.state.info.lock() = None;
                     if let Err(error) = served {
                         tracing::debug!(peer = self.target.node, link = ?self.kind, %error, "connection to peer lost");
@@ -366,7 +372,7 @@ impl LinkTask {
                     if silent {
                         break Err(io::ErrorKind::TimedOut.into());
                     }
-                    // A full queue of messages is itself a sign that something is being written.
+                    // Skip the ping if the queue is full, because the peer is then being sent other messages anyway.
                     drop(messages.try_send(PeerMessage::without_id(FrameKind::Ping, Bytes::new())));
                 }
                 call = self.queue.recv() => {
@@ -423,7 +429,7 @@ impl InFlightCalls {
         }
     }
 
-    /// Forgets the calls whose callers have given up by themselves.
+    /// Forgets the calls whose deadline has passed or whose caller no longer waits.
     fn forget_abandoned_calls(&mut self) {
         let now = Instant::now();
         self.calls.retain(|_, call| {

@@ -14,20 +14,20 @@ use tokio::time::timeout;
 
 use crate::tls::Certificate;
 
-/// A future that owns nothing but borrows.
+/// The boxed future of a network operation, which may borrow for `'a`.
 pub type NetFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
-/// A connection: bytes both ways.
+/// A connection that carries bytes in both directions.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
-/// A connection of whatever kind.
+/// A boxed connection, such as TCP, TLS or a simulated stream.
 pub type BoxStream = Box<dyn Stream>;
 
 /// A way to reach other nodes and to be reached.
 pub trait Net: fmt::Debug + Send + Sync {
-    /// Connects to `HOST:PORT`. The caller bounds the time.
+    /// Connects to `HOST:PORT`. The caller must add a timeout.
     fn connect<'a>(&'a self, address: &'a str) -> NetFuture<'a, BoxStream>;
 
     /// Binds `HOST:PORT`.
@@ -36,7 +36,7 @@ pub trait Net: fmt::Debug + Send + Sync {
 
 /// A bound address at which connections arrive.
 pub trait Listener: fmt::Debug + Send + Sync {
-    /// The next connection, and where it comes from. Dropping the future loses nothing.
+    /// Accepts the next connection, and returns it with its origin. Dropping the future loses no connection.
     fn accept(&mut self) -> NetFuture<'_, (BoxStream, Origin)>;
 
     /// The address that was bound.
@@ -46,7 +46,7 @@ pub trait Listener: fmt::Debug + Send + Sync {
 /// Where a connection comes from.
 #[derive(Debug, Clone)]
 pub struct Origin {
-    /// Its address.
+    /// The address of the connecting peer.
     pub address: String,
     /// The peer's certificate, if TLS is enabled.
     pub certificate: Option<Certificate>,
@@ -62,7 +62,8 @@ impl Origin {
     }
 }
 
-/// Shorter than the time for a whole connection, so that a resolver that hangs is reported as such.
+/// The timeout for resolving a peer's host name. It is shorter than the timeout for the whole connection, so that a
+/// hanging resolver is reported as the cause.
 const DNS_LOOKUP_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// Connects to `HOST:PORT`, with an error that distinguishes an unknown name from an unreachable host.
@@ -76,7 +77,7 @@ pub(super) async fn tcp_connect(address: &str) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// TCP by tokio, without Nagle's delay.
+/// The real network: Tokio's TCP, with Nagle's algorithm turned off.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TokioNet;
 
@@ -93,13 +94,12 @@ impl Net for TokioNet {
     }
 }
 
-/// A TCP listener of tokio's.
+/// A `Listener` on a Tokio TCP socket.
 #[derive(Debug)]
 pub struct TokioListener(tokio::net::TcpListener);
 
 impl TokioListener {
-    /// Takes a listener that the standard library bound. It is registered with the runtime in
-    /// whose context this is called.
+    /// Wraps a listener that the standard library bound, and registers it with the current Tokio runtime.
     pub fn from_std(listener: std::net::TcpListener) -> io::Result<TokioListener> {
         listener.set_nonblocking(true)?;
         Ok(TokioListener(tokio::net::TcpListener::from_std(listener)?))

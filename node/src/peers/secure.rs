@@ -26,7 +26,7 @@ const PLAINTEXT_REFUSAL_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum handshakes at a time; more connections wait in the kernel's backlog.
 const CONCURRENT_HANDSHAKES_MAX: usize = 64;
 
-/// TCP with TLS, both sides of which show a certificate.
+/// A `Net` that uses TCP with mutual TLS: both sides present a certificate.
 #[derive(Debug, Clone)]
 pub struct SecureNet(Acceptor);
 
@@ -41,7 +41,8 @@ impl Net for SecureNet {
     fn connect<'a>(&'a self, address: &'a str) -> NetFuture<'a, BoxStream> {
         Box::pin(async move {
             match connect_tls(&self.0, address).await {
-                // A node that has no certificates yet ends the connection, or answers something else.
+                // A peer without certificates closes the connection, or answers with something other than TLS. Fall
+                // back to plaintext if that is allowed.
                 Err(error) if self.0.allows_plaintext() && is_plaintext_peer(&error) => {
                     TokioNet.connect(address).await
                 }
@@ -138,7 +139,8 @@ impl Listener for TlsPeerListener {
     }
 }
 
-/// The connection, if it was accepted.
+/// Performs the TLS handshake on an incoming connection, or accepts plaintext if that is allowed. Returns the
+/// connection and the peer's address, or `None` if the peer was refused.
 async fn accept_tls_or_plaintext(
     acceptor: Acceptor,
     stream: TcpStream,
@@ -148,7 +150,7 @@ async fn accept_tls_or_plaintext(
     let reason = match timeout(TLS_HANDSHAKE_TIMEOUT, acceptor.open(stream)).await {
         Ok(Ok(connection)) => return Some((connection, from)),
         Ok(Err(Refused::Plain(stream))) => {
-            // The connection ends whether or not the peer gets the reason.
+            // Ignore a failure to send the refusal, because the connection is closed in any case.
             drop(timeout(PLAINTEXT_REFUSAL_TIMEOUT, refuse_plaintext(stream)).await);
             "it does not use TLS".to_owned()
         }
@@ -164,9 +166,10 @@ async fn accept_tls_or_plaintext(
 /// Answers a plaintext hello with the reason for its refusal, which the peer shows to its operator.
 async fn refuse_plaintext(stream: TcpStream) -> io::Result<()> {
     let mut frames = framed_connection(Box::new(stream));
-    // The peer is not authenticated, and a hello is small.
+    // Accept only a small frame, because the peer is not authenticated, and a hello needs no more.
     frames.codec_mut().set_max_frame_length(64 << 10);
-    // Closing with unread data would reset the connection and discard the answer.
+    // Read the hello before replying. Closing a socket with unread data would reset the connection and discard the
+    // reply.
     read_single_frame_message(&mut frames).await?;
     write_handshake_message(&mut frames, FrameKind::Refused, &Refusal::TlsRequired).await
 }

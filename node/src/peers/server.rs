@@ -38,33 +38,34 @@ use super::snapshot::SnapshotReceiver;
 use super::wire::{ForwardReply, NotProposed, Reply, Request};
 use crate::tls::{LogThrottle, host_of};
 
-/// Maximum connections at a time.
+/// Maximum number of incoming peer connections that are open at once.
 const CONNECTIONS_MAX: usize = 512;
 /// Maximum requests of one connection that are being answered.
 const REQUESTS_PER_CONNECTION_MAX: usize = 1_024;
-/// Decoding a request of this size noticeably delays the thread.
+/// The request size from which a connection's task yields after decoding, because decoding so much noticeably delays
+/// the thread.
 const SLOW_DECODE_REQUEST_BYTES: usize = 64 << 10;
 /// The timeout for a connecting node's hello.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
-/// A peer pings twice a second; after this silence the connection is closed.
+/// How long a peer may be silent before its connection is closed. A healthy peer pings twice a second.
 const PEER_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The state shared by all connections.
+/// The server for incoming peer connections, with the state that those connections share.
 pub(crate) struct PeerServer {
-    /// This node.
+    /// This node's identity.
     pub(crate) local: Arc<dyn LocalIdentity>,
     /// Handles the requests.
     pub(crate) service: Arc<dyn PeerRequestHandler>,
-    /// Owns the tasks.
+    /// Tracks the tasks that serve connections and requests.
     pub(crate) tasks: TaskTracker,
-    /// Ends them.
+    /// Cancelling this token ends all of the server's tasks.
     pub(crate) stop: CancellationToken,
-    /// Throttles the log, since a refused peer may reconnect at once.
+    /// Limits how often refusals are logged, because a refused peer may reconnect at once.
     pub(crate) refusal_log: LogThrottle,
 }
 
 impl PeerServer {
-    /// Takes connections until the token is cancelled.
+    /// Accepts and serves peer connections until `stop` is cancelled.
     pub(crate) async fn run(self: Arc<Self>, mut listener: Box<dyn Listener>) {
         let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let accept = async {
@@ -86,7 +87,8 @@ impl PeerServer {
                         });
                     }
                     Err(error) => {
-                        // Out of descriptors, or the peer disconnected: both are transient.
+                        // Pause and try again. The process ran out of file descriptors or the peer disconnected, and
+                        // either cause is transient.
                         tracing::warn!(%error, "a peer could not be accepted");
                         sleep(Duration::from_millis(100)).await;
                     }
@@ -154,7 +156,8 @@ impl PeerServer {
         Ok(Some(hello))
     }
 
-    /// A certificate is valid only for the node whose host it names.
+    /// Fails if the connection has a certificate that names none of `node`'s known hosts. This keeps one node's
+    /// certificate from being used under another node's id.
     fn require_certificate_for_node(&self, node: u64, from: &Origin) -> io::Result<()> {
         let addresses = self.local.trusted_node_addresses(node);
         let (Some(certificate), Some(first)) = (&from.certificate, addresses.first()) else {
@@ -195,8 +198,9 @@ impl PeerServer {
         let mut check = interval(PEER_IDLE_TIMEOUT / 4);
         check.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let slots = Arc::new(Semaphore::new(REQUESTS_PER_CONNECTION_MAX));
-        // The lock is fair and the sender waits for each reply, so the stream stays in order. Only during the installation does
-        // the sender poll, with a new begin message; if that arrives late, a later one replaces it.
+        // Each snapshot request runs in its own task, but the requests stay in order, because this lock is fair and the
+        // sender waits for each reply. The sender only overlaps requests during the installation, when it polls with
+        // new begin messages. If such a poll arrives late, a later begin message replaces it.
         let receiving = Arc::new(Mutex::new(SnapshotReceiver::new(Arc::clone(&self.service))));
         loop {
             let message = tokio::select! {
@@ -215,7 +219,8 @@ impl PeerServer {
             };
             heard = Instant::now();
             if message.kind == FrameKind::Ping {
-                // A full queue of replies is itself a sign of life.
+                // Skip the pong if the queue is full, because the queued replies also show the peer that this node is
+                // alive.
                 drop(replies.try_send(PeerMessage::without_id(FrameKind::Pong, Bytes::new())));
                 continue;
             }
@@ -234,10 +239,12 @@ impl PeerServer {
             let bytes = message.payload.len();
             let request: Request = decode_peer_message(&message)?;
             if bytes >= SLOW_DECODE_REQUEST_BYTES {
-                // Many large requests in a row would starve other connections.
+                // Yield after decoding a large request, because many such requests in a row would starve other
+                // connections.
                 yield_now().await;
             }
-            // Keep reading even when busy, or the peer's pings would go unanswered.
+            // If too many requests are in progress, refuse this request instead of waiting. Waiting would stop the
+            // reading, and leave the peer's pings unanswered.
             let Ok(permit) = Arc::clone(&slots).try_acquire_owned() else {
                 if message.id != ONEWAY_MESSAGE_ID
                     && let Ok(slot) = replies.try_reserve()
@@ -281,7 +288,7 @@ fn too_busy_reply(request: &Request) -> Reply {
 }
 
 async fn send_reply(replies: &mpsc::Sender<PeerMessage>, id: u64, reply: &Reply) {
-    // The connection is closed, so there is no reply to send.
+    // If the connection has closed, drop the reply.
     if let Ok(slot) = replies.reserve().await {
         send_reply_with_permit(slot, id, reply);
     }
@@ -290,7 +297,8 @@ async fn send_reply(replies: &mpsc::Sender<PeerMessage>, id: u64, reply: &Reply)
 fn send_reply_with_permit(slot: mpsc::Permit<'_, PeerMessage>, id: u64, reply: &Reply) {
     let payload = codec::encode(reply).or_else(|error| {
         codec::encode(&match reply {
-            // It may have been proposed. "Not proposed" may be reported only if that is certain.
+            // The real reply cannot be encoded, and the commands may have been proposed, so report an unknown outcome.
+            // `Unable` would mean "not proposed", which may be reported only if it is certain.
             Reply::Proposed(replies) => {
                 Reply::Proposed(vec![ForwardReply::OutcomeUnknown; replies.len()])
             }

@@ -7,7 +7,7 @@ use raft_store::codec::{SnapshotMetaRecord, VoteRecord};
 
 use super::wire::{Reply, Request};
 
-/// A future that owns what it needs.
+/// The boxed future of a request handler. It borrows nothing, so it can run as its own task.
 pub(crate) type PeerHandlerFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// Handles requests from peers.
@@ -24,9 +24,9 @@ pub(crate) trait PeerRequestHandler: Send + Sync + 'static {
     ) -> PeerHandlerFuture<Result<Box<dyn SnapshotSink>, Reply>>;
 }
 
-/// Where a snapshot's bytes go.
+/// Stores the bytes of an incoming snapshot, and then installs the snapshot.
 pub(crate) trait SnapshotSink: Send {
-    /// Takes the next bytes.
+    /// Writes the snapshot's next bytes, which begin at `offset`.
     fn write(&mut self, offset: u64, data: &[u8]) -> io::Result<()>;
 
     /// Installs the complete, verified snapshot. Returns the receiver's vote, or the reason for a failure.

@@ -17,13 +17,14 @@ use super::link::{CallError, PeerLink};
 use super::service::{PeerRequestHandler, SnapshotSink};
 use super::wire::{Reply, Request};
 
-/// Size of a chunk.
+/// The size of the chunks in which a snapshot is sent.
 pub(crate) const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
-/// How long one chunk may take, from disk to disk: without progress the attempt ends.
+/// The timeout for sending one snapshot chunk and having the receiver write it. The transfer fails if a chunk takes
+/// longer.
 const SNAPSHOT_CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the receiver may take to install a whole snapshot.
 const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_mins(5);
-/// The polling interval during the installation.
+/// How often the sender asks whether the receiver has finished installing a snapshot.
 const SNAPSHOT_INSTALL_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Why a snapshot did not arrive.
@@ -35,12 +36,12 @@ pub(crate) enum SnapshotSendError {
     /// The receiver rejected the complete snapshot.
     #[error("the receiver refuses the snapshot: {0}")]
     Refused(String),
-    /// The file cannot be read here.
+    /// This node cannot read its own snapshot file.
     #[error("the snapshot cannot be read")]
     Unreadable(#[source] io::Error),
 }
 
-/// Sends a snapshot's file; the receiver's vote.
+/// Sends a snapshot file to a peer, and returns the peer's Raft vote.
 pub(crate) async fn send_snapshot_file(
     link: &PeerLink,
     vote: VoteRecord,
@@ -57,7 +58,8 @@ pub(crate) async fn send_snapshot_file(
     send_snapshot(link, vote, meta, bytes, read).await
 }
 
-/// Sends a snapshot whose bytes `read` gives; the receiver's vote.
+/// Sends a snapshot of `bytes` bytes to a peer, and returns the peer's Raft vote. `read(offset, size)` supplies each
+/// chunk.
 pub(crate) async fn send_snapshot(
     link: &PeerLink,
     vote: VoteRecord,
@@ -121,7 +123,7 @@ async fn poll_until_installed(link: &PeerLink, begin: &Request) -> Result<VoteRe
                 let reason = "the receiver does not have the snapshot";
                 return Err(CallError::NoReply(reason.to_owned()));
             }
-            // It is still busy with the installation, or this is lost, too.
+            // Poll again: the receiver is still installing the snapshot, or this poll was lost too.
             Ok(_) | Err(_) => {}
         }
     }
@@ -135,7 +137,7 @@ fn unexpected_reply_error(reply: &Reply) -> CallError {
     CallError::NoReply(reason)
 }
 
-/// The receiving side of one connection.
+/// Receives snapshots on one connection.
 pub(super) struct SnapshotReceiver {
     service: Arc<dyn PeerRequestHandler>,
     current: Option<IncomingSnapshot>,
@@ -156,7 +158,8 @@ impl SnapshotReceiver {
         }
     }
 
-    /// Handles the next request of the stream. After a failure the sender starts over.
+    /// Handles the next begin, chunk or end message of a snapshot transfer. After a failure, the sender must start
+    /// over.
     pub(super) async fn handle_request(&mut self, request: Request) -> Reply {
         let taken = match request {
             Request::SnapshotBegin { vote, meta, bytes } => {

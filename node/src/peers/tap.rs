@@ -10,7 +10,7 @@ use super::wire::{Reply, Request};
 pub enum Seen {
     /// A Raft request, which is safe to duplicate or reorder.
     Repeatable,
-    /// The answer to a candidate that it has this node's vote.
+    /// A reply that grants a candidate the replying node's vote.
     VoteGranted {
         /// The term of the vote.
         term: u64,
@@ -24,7 +24,7 @@ pub enum Seen {
 }
 
 impl Seen {
-    /// Looks into one frame, without its length.
+    /// Classifies one frame, which is given without its length prefix.
     pub fn of(frame: &[u8]) -> Self {
         let Ok(Some(message)) = MessageAssembler::default().push(frame.into()) else {
             return Self::Connection;

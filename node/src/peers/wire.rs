@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::frame::MESSAGE_BYTES_MAX;
 use super::handshake::{Hello, Refusal, Welcome};
 
-/// Maximum bytes of the messages around a hello.
+/// Maximum encoded size of a handshake message: a `Hello`, `Welcome` or `Refusal`.
 const HELLO_BYTES_MAX: usize = 64 << 10;
 
 impl Record for Hello {
@@ -43,21 +43,22 @@ pub(crate) enum Request {
     Vote(PeerVoteRequest),
     /// A pre-vote, from a node that has lost contact with its leader. It is not binding.
     WouldVote {
-        /// The end of its log.
+        /// The last entry of the sender's log.
         last: Option<LogIdRecord>,
     },
     /// Commands for the leader.
     Propose(Vec<Proposal>),
-    /// A dry run of a command.
+    /// Asks the leader for a dry run of a command.
     DryRun(DryRunRequest),
     /// Asks the leader for a read index.
     ReadIndex {
-        /// The sender's vote. If it and the leader are a quorum, no other confirmation is needed.
+        /// The sender's Raft vote. If the sender and the leader form a quorum, the leader needs no other confirmation
+        /// of its leadership.
         follower: FollowerVote,
         /// The sender's remaining timeout.
         remaining_ms: u32,
     },
-    /// The sender's status. The reply is the receiver's.
+    /// The sender's periodic status report. The receiver replies with its own report.
     Report(NodeStatusReport),
     /// A change of the membership, for the leader.
     Member {
@@ -72,31 +73,31 @@ pub(crate) enum Request {
     TakeOver,
     /// The first message of a snapshot.
     SnapshotBegin {
-        /// The leadership that sends it.
+        /// The Raft vote of the leader that sends the snapshot.
         vote: VoteRecord,
-        /// What it covers.
+        /// The snapshot's metadata, such as its last log entry and its membership.
         meta: SnapshotMetaRecord,
-        /// Its size in bytes.
+        /// The snapshot's size in bytes.
         bytes: u64,
     },
     /// The next bytes of a snapshot.
     SnapshotChunk {
-        /// Where they belong.
+        /// The offset of `data` in the snapshot.
         offset: u64,
-        /// The bytes.
+        /// The bytes of this chunk.
         data: Bytes,
     },
-    /// All bytes have been sent.
+    /// The last message of a snapshot: all of its bytes have been sent.
     SnapshotEnd {
         /// CRC-32C of all bytes.
         crc: u32,
     },
     /// Asks for the state digest after an entry. This and the following requests need protocol version 2.
     DigestAfter {
-        /// The entry.
+        /// The log index of the entry after which the digest is wanted.
         index: u64,
     },
-    /// Asks the receiver to send its state, on a snapshot connection.
+    /// Asks the receiver to send its state to the sender, over a snapshot connection.
     StateSend,
     /// Asks the receiver to rebuild its state from another node's.
     StateRebuild,
@@ -106,14 +107,15 @@ pub(crate) enum Request {
     ShutdownLock,
     /// Asks the leader to transfer leadership to a node.
     Lead {
-        /// Its id.
+        /// The id of the node that should become leader.
         node: u64,
     },
     /// The tenants and tokens that are active on the sender.
     ActiveTenants {
-        /// See `replica::active_tenants`.
+        /// Which tenants are active on the sender: 0 for none, 1 for several, or else the hash of the only active
+        /// tenant. See `replica::active_tenants`.
         tenants: u64,
-        /// Likewise.
+        /// Which tokens are active on the sender, encoded like `tenants`.
         tokens: u64,
     },
     /// The sender's version and address, which the hello cannot carry. This and the following requests need protocol version 3.
@@ -123,14 +125,14 @@ pub(crate) enum Request {
         /// The last entry that the sender has applied.
         index: u64,
     },
-    /// The latest backups that the sender knows. It needs protocol version 5.
+    /// The times of the latest backups that the sender knows of. This request needs protocol version 5.
     BackedUp(BackupTimes),
 }
 
 /// The wall times of the cluster's latest backups; 0 if there was none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BackupTimes {
-    /// When a full backup was downloaded.
+    /// When a client last downloaded a full backup.
     pub(crate) full_ms: u64,
     /// Up to when a continuous backup is complete.
     pub(crate) mark_ms: u64,
@@ -139,48 +141,50 @@ pub(crate) struct BackupTimes {
 /// A reply to a peer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Reply {
-    /// To an append.
+    /// The reply to `Request::Append`.
     Append(AppendReply),
-    /// To a candidate.
+    /// The reply to `Request::Vote`.
     Vote(VoteReply),
-    /// To a pre-vote.
+    /// The reply to the pre-vote `Request::WouldVote`.
     WouldVote {
-        /// No leader is heard here, and the log is not shorter than this one.
+        /// Whether the pre-vote is granted: the replying node hears no leader, and its log is not ahead of the
+        /// candidate's.
         yes: bool,
     },
-    /// To a dry run.
+    /// The reply to `Request::DryRun`.
     TriedOut(ForwardReply),
-    /// To a read index.
+    /// The reply to `Request::ReadIndex`.
     ReadIndex(ReadIndexReply),
-    /// To a report.
+    /// The reply to `Request::Report`: the replying node's own status.
     Report(NodeStatusReport),
-    /// To a change of the membership.
+    /// The reply to `Request::Member`, a change of the membership.
     Member(MemberReply),
-    /// The election has been started.
+    /// The reply to `Request::TakeOver`: the receiver has started an election.
     TakingOver,
-    /// The snapshot's bytes so far are here.
+    /// The receiver has all snapshot bytes sent so far, and waits for the next message.
     SnapshotGoOn,
-    /// The snapshot is installed, or the receiver knows a newer leadership.
+    /// The snapshot is installed, or the receiver does not want it because it knows a newer leader.
     SnapshotDone {
         /// The receiver's vote.
         vote: VoteRecord,
     },
     /// The node cannot answer: it is stopping, or its storage has failed.
     Unable {
-        /// Why, as a clause.
+        /// Why the node cannot answer, as a clause such as "too many requests are in progress".
         reason: String,
     },
-    /// To commands: one for each, in their order.
+    /// The reply to `Request::Propose`: one result for each command, in the same order.
     Proposed(Vec<ForwardReply>),
-    /// To a digest request; `None` if the entry is not applied yet, or too old.
+    /// The reply to `Request::DigestAfter`: the state's digest after the entry. `None` if the entry is not applied yet,
+    /// or is too old.
     DigestAfter(Option<u128>),
     /// The state was sent, and the requester has installed it.
     StateSent,
     /// The progress of a state rebuild.
     StateRebuild(Rebuilding),
-    /// Whether the sender may stop.
+    /// The reply to `Request::MayLeave`, which says whether the requesting node may stop.
     MayLeave {
-        /// Why not yet, as a clause.
+        /// Why the node must not stop yet, such as "node 2 has stopped and is not back yet". `None` if it may stop now.
         wait_for: Option<String>,
     },
     /// The receiver has recorded the message.
@@ -201,9 +205,9 @@ message_record!(Request, Reply);
 /// Entries for a follower's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AppendRequest {
-    /// The leadership that sends them.
+    /// The Raft vote of the leader that sends the entries.
     pub(crate) vote: VoteRecord,
-    /// The entry before the first.
+    /// The entry that precedes `entries` in the leader's log; `None` at the start of the log.
     pub(crate) previous: Option<LogIdRecord>,
     /// The entries, in order.
     pub(crate) entries: Vec<EntryRecord>,
@@ -216,20 +220,21 @@ pub(crate) struct AppendRequest {
 pub(crate) enum AppendReply {
     /// All entries are in the log and durable.
     Success,
-    /// Never sent, and refused by the leader. It keeps the positions of the later variants.
+    /// Unused: no follower sends this reply, and the leader refuses it. The variant stays so that later variants keep
+    /// their encoding.
     Partial(Option<LogIdRecord>),
-    /// The entry before the first is not in this log.
+    /// The follower's log does not contain the append's `previous` entry.
     Conflict,
-    /// The receiver knows a newer leadership.
+    /// The receiver has a newer Raft vote than the leader that sent the append.
     HigherVote(VoteRecord),
 }
 
-/// A candidate's request.
+/// A candidate's request for a Raft vote.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PeerVoteRequest {
-    /// The vote that it asks for.
+    /// The vote that the candidate asks for: its term and its own id.
     pub(crate) vote: VoteRecord,
-    /// The end of its log.
+    /// The last entry of the candidate's log.
     pub(crate) last: Option<LogIdRecord>,
 }
 
@@ -238,13 +243,13 @@ pub(crate) struct PeerVoteRequest {
 pub(crate) struct VoteReply {
     /// The receiver's vote now.
     pub(crate) vote: VoteRecord,
-    /// Whether it was granted.
+    /// Whether the receiver granted its vote to the candidate.
     pub(crate) granted: bool,
     /// The end of the receiver's log.
     pub(crate) last: Option<LogIdRecord>,
 }
 
-/// A command on its way into the leader's log.
+/// A command that a follower forwards to the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Proposal {
     /// The command, encoded as in the entry.
@@ -267,88 +272,88 @@ pub(crate) struct DryRunRequest {
 pub(crate) enum ForwardReply {
     /// The state machine's result.
     Answered {
-        /// The answer.
+        /// The result of applying the command.
         answer: Answer,
-        /// Index of its entry.
+        /// The log index of the entry that contains the command.
         index: u64,
     },
-    /// It was not proposed, and will not be.
+    /// The command was not proposed to Raft, and will not be.
     NotProposed(NotProposed),
-    /// It was proposed, but the result is unknown.
+    /// The command may have been proposed to Raft, and its result is unknown.
     OutcomeUnknown,
 }
 
 /// Why a command was not proposed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum NotProposed {
-    /// The receiver does not lead, or not with a quorum behind it.
+    /// The receiver is not the leader, or no quorum confirms its leadership.
     NotLeader,
-    /// Its queue is full.
+    /// The node's queue of commands is full.
     TooBusy,
-    /// Its deadline has passed, or the node is cut off from the quorum.
+    /// The command's deadline has passed, or the node is cut off from the quorum.
     Late,
     /// The command is too large for an entry.
     TooLarge {
-        /// Its size in bytes.
+        /// The command's encoded size in bytes.
         size: u64,
-        /// The most that is allowed.
+        /// The largest size that is allowed.
         limit: u64,
     },
 }
 
-/// A member and whom it follows.
+/// A follower's instance ID and Raft vote, with which it confirms the leader when it asks for a read index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FollowerVote {
-    /// Its directory.
+    /// The instance ID of the follower's data directory.
     pub(crate) instance: u128,
-    /// The vote that it has given, read after the last of the readers had asked.
+    /// The follower's Raft vote. It was read after all the reads that share this request had begun.
     pub(crate) vote: VoteRecord,
 }
 
-/// The answer to a read index.
+/// The reply to a request for a read index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ReadIndexReply {
     /// Every write acknowledged before the request is at or below this index.
     Index(u64),
-    /// The receiver does not lead, or not with a quorum behind it.
+    /// The receiver is not the leader, or no quorum confirms its leadership.
     NotLeader,
 }
 
 /// A node's periodic status report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeStatusReport {
-    /// Its wall clock in milliseconds since the Unix epoch.
+    /// The node's wall clock, in milliseconds since the Unix epoch.
     pub(crate) wall_ms: u64,
-    /// The last index of its log.
+    /// The index of the last entry in the node's log.
     pub(crate) last_log_index: u64,
-    /// The last index that it has applied.
+    /// The index of the last entry that the node has applied.
     pub(crate) applied_index: u64,
 }
 
 /// A node's version and address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeVersionAndAddress {
-    /// The version of its binary.
+    /// The version of the node's binary.
     pub(crate) version: String,
-    /// Its peer address, if its own configuration names one.
+    /// The node's peer address; `None` if its own configuration does not name one.
     pub(crate) address: Option<String>,
 }
 
 /// The progress of a state rebuild.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Rebuilding {
-    /// It is in progress.
+    /// The rebuild is in progress.
     UnderWay,
-    /// It is done.
+    /// The rebuild has finished.
     Done,
-    /// It failed, for this reason.
+    /// The rebuild failed. The string says why.
     Failed(String),
 }
 
 /// Whether a change of the membership is made or only tried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MemberMode {
-    /// It is made.
+    /// The membership change is really made.
     Make,
     /// All checks run, but nothing changes.
     DryRun,
@@ -359,29 +364,29 @@ pub(crate) enum MemberMode {
 pub enum MemberChange {
     /// A node joins as a learner.
     Add {
-        /// Its id.
+        /// The new node's id.
         id: u64,
-        /// Where its peers reach it.
+        /// The address at which peers reach the new node.
         peer_address: String,
-        /// Where clients reach it, if not where the node itself says.
+        /// The URL at which clients reach the new node; `None` to use the URL that the node itself reports.
         http_url: Option<String>,
     },
     /// A learner becomes a voter.
     Promote {
-        /// Its id.
+        /// The learner's id.
         id: u64,
     },
     /// A member leaves.
     Remove {
-        /// Its id.
+        /// The member's id.
         id: u64,
-        /// Its instance id, to remove only that instance.
+        /// If set, the member is removed only if its data directory has this instance ID.
         instance: Option<u128>,
     },
 }
 
 impl MemberChange {
-    /// Removes the member that currently has the id.
+    /// The change that removes the member with this id, whatever its instance ID.
     pub const fn remove(id: u64) -> Self {
         Self::Remove { id, instance: None }
     }
@@ -390,41 +395,41 @@ impl MemberChange {
 /// The answer to a change of the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MemberReply {
-    /// It is committed, or was already in effect.
+    /// The membership change is committed, or was already in effect.
     Done,
     /// The dry run passed: the resulting membership.
     Would(MembershipRecord),
     /// The receiver does not lead; nothing was changed.
     NotLeader,
-    /// It was proposed, but the result is unknown.
+    /// The membership change may have been proposed, and its result is unknown.
     OutcomeUnknown,
-    /// See `MemberError` of the same names.
+    /// No member has this id. This and the following variants match the `MemberError` variants of the same names.
     Unknown {
-        /// The id.
+        /// The id that no member has.
         id: u64,
     },
-    /// The id is taken.
+    /// A member with another data directory or address already has this id.
     AlreadyMember {
-        /// The id.
+        /// The id that is already taken.
         id: u64,
         /// The existing member.
         member: MemberRecord,
     },
-    /// The new member does not answer as it should.
+    /// The node to be added did not answer at its address, or cannot join this cluster.
     NotReachable {
-        /// Its address.
+        /// The peer address of the node to be added.
         address: String,
-        /// What went wrong, as a clause.
+        /// Why the node cannot be added, as a clause.
         reason: String,
     },
     /// The learner has not caught up.
     NotCaughtUp {
-        /// The id.
+        /// The learner's id.
         id: u64,
-        /// How many entries it lacks.
+        /// How many log entries the learner lacks.
         lag: u64,
     },
-    /// No quorum would be left.
+    /// The change would leave the cluster without a reachable quorum.
     WouldLoseQuorum {
         /// Which members are unreachable, as a clause.
         reason: String,

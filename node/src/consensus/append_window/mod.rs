@@ -26,33 +26,39 @@ use thiserror::Error;
 use crate::peers::CallError;
 use crate::peers::wire::{AppendReply, AppendRequest};
 
-/// More than the batcher has entries in flight, and far fewer than a link queues.
+/// Maximum number of appends that await one follower's replies. It is above the batcher's limit of entries in flight,
+/// and far below the capacity of a peer link's queue.
 const APPENDS_IN_FLIGHT_MAX: usize = 128;
-/// Small, because heartbeats wait behind these bytes on the same connection.
+/// The total size of unanswered appends at which no more are sent to a follower. It is small, because heartbeats wait
+/// behind these bytes on the same connection.
 const BYTES_IN_FLIGHT_MAX: usize = 2 << 20;
 
 /// An ordered connection to a follower.
 pub(super) trait AppendLink: Send {
-    /// Queues an append behind the earlier ones, before it returns. The future resolves within a deadline.
+    /// Queues an append behind the earlier appends before returning. The returned future yields the reply or an error
+    /// within a deadline.
     fn call(&self, append: AppendRequest) -> BoxFuture<'static, Result<AppendReply, CallError>>;
 
     /// Queues an append that needs no reply, and that may be lost.
     fn notify(&self, append: AppendRequest);
 
-    /// Whether the follower syncs consecutive appends together. Otherwise each would wait for the syncs of all before it.
+    /// Whether the follower writes consecutive appends with one disk sync. If it does not, a pipelined append would
+    /// wait for the separate syncs of all earlier appends.
     fn accepts_pipelining(&self) -> bool;
 }
 
-/// Why a stream ended without the follower's verdict. openraft then starts another, after the last acknowledged entry.
+/// Why a stream of appends ended without a usable reply from the follower. openraft then starts a new stream after the
+/// last acknowledged entry.
 #[derive(Debug, Error)]
 pub(super) enum AppendStreamError {
     /// The follower did not reply.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// See invariant 4.
+    /// An append other than the stream's first got a conflict, so it must have overtaken an earlier append (invariant
+    /// 4).
     #[error("the follower received appends out of order")]
     OutOfOrder,
-    /// No follower sends such a reply.
+    /// The reply is of a kind that no correct follower sends for this append.
     #[error("the follower's reply does not fit the append")]
     InvalidReply,
 }
@@ -86,7 +92,7 @@ struct AppendWindow<L, S> {
     appends: stream::Fuse<S>,
     in_flight: FuturesOrdered<BoxFuture<'static, (SentAppend, Result<AppendReply, CallError>)>>,
     bytes_in_flight: usize,
-    /// Read only by a planted bug.
+    /// The last entry that was sent to the follower. Only a planted bug reads it.
     last_sent: Option<LogIdRecord>,
     /// Whether the first append has succeeded.
     is_open: bool,
@@ -96,13 +102,14 @@ struct AppendWindow<L, S> {
 #[derive(Debug, Clone, Copy)]
 struct SentAppend {
     previous: Option<LogIdRecord>,
-    /// Its last entry, or `previous` if it has none.
+    /// The append's last entry, or `previous` if the append has no entries.
     last: Option<LogIdRecord>,
     bytes: usize,
 }
 
 impl<L: AppendLink, S: Stream<Item = AppendRequest> + Unpin> AppendWindow<L, S> {
-    /// Sends appends until the oldest has its result; `None` when all have.
+    /// Keeps sending appends until the oldest unanswered append has a result, and returns that result. Returns `None`
+    /// when the stream has ended and every result was returned.
     async fn next_outcome(&mut self) -> Option<AppendOutcome> {
         loop {
             let has_room = self.has_room();

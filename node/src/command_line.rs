@@ -83,9 +83,11 @@ pub fn run() -> ExitCode {
     }
 }
 
-/// Parses the command line. An empty environment variable counts as unset: that is how a manifest overrides one.
+/// Parses the command line. An empty environment variable counts as unset, so that a Kubernetes manifest can cancel a
+/// variable by setting it to "".
 fn parse_arguments() -> IpamdArguments {
-    // In `verify` and `backup`, `--from` excludes `--data-dir`, but not the variable, which the container image always sets.
+    // In `verify` and `backup`, `--from` conflicts with `--data-dir`. The container image always sets `IPAMD_DATA_DIR`,
+    // so ignore that variable if `--from` is given.
     let has_from = std::env::args_os().any(|word| word.as_encoded_bytes().starts_with(b"--from"));
     let command = IpamdArguments::command().mut_subcommands(|subcommand| {
         let name = subcommand.get_name().to_owned();
@@ -112,7 +114,7 @@ pub fn definition() -> clap::Command {
 fn run_serve_command(flags: ServeFlags) -> Result<(), (u8, anyhow::Error)> {
     let settings = Settings::resolve(flags).map_err(usage_exit_error)?;
     let log = Log::start(settings.log_format, &settings.log_filter).map_err(usage_exit_error)?;
-    // Raft has a thread of its own, and so a core if there are several.
+    // Start one HTTP worker fewer than there are cores, to leave a core to Raft's own thread.
     let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads((cores - 1).max(1))
@@ -121,13 +123,13 @@ fn run_serve_command(flags: ServeFlags) -> Result<(), (u8, anyhow::Error)> {
         .build()
         .map_err(failure_exit_error)?;
     let served = runtime.block_on(crate::serve::serve(settings, &log));
-    // Disk work that is still pending was never acknowledged to anyone.
+    // Exit without waiting for pending disk work, which was never acknowledged to anyone.
     runtime.shutdown_background();
     served.map_err(failure_exit_error)
 }
 
 fn run_dev_command(flags: DevFlags) -> Result<(), (u8, anyhow::Error)> {
-    // The kernel ends the nodes when the thread that started them ends.
+    // Start the nodes from the main thread, because the kernel kills them when the thread that started them ends.
     block_on_current_thread(crate::dev::dev(flags))
 }
 

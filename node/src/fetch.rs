@@ -49,7 +49,7 @@ pub enum FetchError {
     /// The connection or the TLS handshake failed.
     #[error("the connection failed")]
     Connection(#[source] io::Error),
-    /// The proxy cannot be reached, or refuses the connection. Its URL has no credentials.
+    /// The proxy cannot be reached, or refuses the connection. The string is the proxy's URL, without credentials.
     #[error("the connection through the proxy {0} failed")]
     Proxy(String, #[source] Box<dyn std::error::Error + Send + Sync>),
     /// The request was interrupted.
@@ -58,12 +58,12 @@ pub enum FetchError {
     /// The response was not 200.
     #[error("the response was {status}")]
     Status {
-        /// Its status.
+        /// The response's HTTP status.
         status: StatusCode,
-        /// The URL, if there is a token and it was not sent there.
+        /// The URL that responded, if the client has a token but did not send it to that untrusted origin.
         token_not_sent_to: Option<String>,
     },
-    /// A redirect leaves https.
+    /// The response redirects to a URL that does not use https.
     #[error("it redirects to {0:?}, which is not an https URL")]
     InsecureRedirect(String),
     /// There are too many redirects.
@@ -72,7 +72,7 @@ pub enum FetchError {
     /// The body is incomplete or too long.
     #[error("the response was interrupted or is larger than 1 MiB")]
     Body(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// It timed out.
+    /// No complete response arrived within `FETCH_TIMEOUT`.
     #[error("no response within {FETCH_TIMEOUT:?}")]
     Slow,
 }
@@ -81,7 +81,7 @@ pub enum FetchError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct UrlOrigin {
     is_https: bool,
-    /// In lower case; an IPv6 address is in brackets.
+    /// The host in lower case. An IPv6 address is in brackets.
     host: String,
     port: u16,
 }
@@ -101,7 +101,7 @@ impl UrlOrigin {
         })
     }
 
-    /// Whether responses are safe from tampering in transit: it uses https, or is on loopback.
+    /// Whether this origin uses https or is on loopback, so that its responses are safe from tampering in transit.
     pub(crate) fn is_https_or_loopback(&self) -> bool {
         self.is_https || matches!(&*self.host, "127.0.0.1" | "[::1]" | "localhost")
     }
@@ -117,7 +117,8 @@ impl fmt::Display for UrlOrigin {
     }
 }
 
-/// The absolute URL to which a response from `url` redirects, if it may be followed.
+/// Resolves the `Location` header of a response from `url` to an absolute URL. Returns `None` if the target is invalid
+/// or would not be safe from tampering.
 fn redirect_target(url: &str, location: &str) -> Option<String> {
     let from = UrlOrigin::from_url(url)?;
     let location = location.split('#').next()?;
@@ -170,7 +171,7 @@ impl HttpFetcher {
         })
     }
 
-    /// A client with that TLS configuration and no token.
+    /// Creates a client with the given TLS configuration and no token.
     pub(crate) fn with_tls_config(tls: Arc<rustls::ClientConfig>) -> Self {
         Self {
             tls,
@@ -179,7 +180,8 @@ impl HttpFetcher {
         }
     }
 
-    /// The same client with a proxy for https URLs. An http URL is trusted only because it is on this host, so it stays direct.
+    /// Makes this client use `proxy` for https URLs. http URLs never use the proxy, because they are trusted only for
+    /// being on this host.
     pub(crate) fn with_proxy(self, proxy: &Proxy) -> Self {
         Self {
             proxy: proxy.clone(),
@@ -191,7 +193,7 @@ impl HttpFetcher {
         self.proxy.https.is_some()
     }
 
-    /// The document at a URL, following redirects to https. The token is sent to `trusted` only.
+    /// Fetches the document at `url`, following redirects to https. The token is sent only to the origin `trusted`.
     pub(crate) async fn get(
         &self,
         url: &str,
@@ -236,7 +238,7 @@ impl HttpFetcher {
         Ok((response.status(), response.into_body()))
     }
 
-    /// Sends one request, and returns the response whatever its status. A body comes with its media type.
+    /// Sends one request, and returns the response whatever its status. `body` is a pair of media type and text.
     pub(crate) async fn send(
         &self,
         method: Method,
@@ -297,8 +299,8 @@ impl HttpFetcher {
             let body = body.map_err(FetchError::Body)?.to_bytes();
             Ok(Response::from_parts(head, body))
         };
-        // The connection makes progress only while it is polled. The exchange alone decides the result, because a server or
-        // proxy may close the connection abruptly after a complete response.
+        // Poll the connection, which makes no progress otherwise, but ignore its result: a server or proxy may close
+        // the connection abruptly after a complete response.
         let driving = async {
             connection.await.ok();
             std::future::pending().await
@@ -309,13 +311,14 @@ impl HttpFetcher {
         }
     }
 
-    /// A connection to the host and port of `uri`. Through a proxy it is a tunnel, so TLS still ends at that host.
+    /// Connects to the host and port of `uri`. With a proxy, the connection is a tunnel, so TLS still ends at that
+    /// host.
     async fn connect(&self, uri: &Uri, address: (&str, u16)) -> Result<TcpStream, FetchError> {
         let proxy = self.proxy.https.as_ref().and_then(|url| {
             let matcher = Matcher::builder()
                 .https(url)
                 .no(self.proxy.exceptions_for(uri));
-            // `Proxy` has validated the URL.
+            // `build_lossy` ignores an invalid proxy URL, but `Proxy` has already validated the URL.
             matcher.build_lossy().intercept(uri)
         });
         let Some(proxy) = proxy else {

@@ -34,13 +34,13 @@ pub(crate) enum HealthError {
     /// The node's address is not configured.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// It does not answer.
+    /// The node does not answer.
     #[error("the node at {0} does not answer")]
     Unreachable(SocketAddr, #[source] FetchError),
     /// The node reports that it is unhealthy.
     #[error("{0}")]
     Unhealthy(String),
-    /// Something else answers there.
+    /// The server at the node's address is not ipamd.
     #[error("the server at {0} is not ipamd")]
     NotIpamd(SocketAddr),
 }
@@ -66,7 +66,7 @@ pub(crate) async fn check_local_health(flags: HealthFlags) -> Result<Vec<String>
         ask("https").await?
     } else {
         match ask("http").await? {
-            // That is how a TLS port answers plaintext.
+            // An ipamd port that uses TLS answers plaintext with 400, so retry with https.
             (StatusCode::BAD_REQUEST, _) => ask("https").await?,
             answer => answer,
         }
@@ -80,7 +80,7 @@ pub(crate) async fn check_local_health(flags: HealthFlags) -> Result<Vec<String>
     }
 }
 
-/// An address that listens on every interface listens on loopback, too.
+/// Replaces `0.0.0.0` or `[::]` with the loopback address, on which such a listener is reachable too.
 fn loopback_if_unspecified(listen: SocketAddr) -> SocketAddr {
     let ip = match listen.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),

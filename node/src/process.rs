@@ -7,7 +7,7 @@ use rustix::process::Signal as KillSignal;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Notify;
 
-/// SIGTERM and SIGINT.
+/// The listeners for the signals that ask the node to stop: SIGTERM and SIGINT.
 #[derive(Debug)]
 pub(crate) struct ShutdownSignals {
     terminate: Signal,
@@ -15,7 +15,7 @@ pub(crate) struct ShutdownSignals {
 }
 
 impl ShutdownSignals {
-    /// From now on the signals no longer end the process by themselves.
+    /// Installs handlers for SIGTERM and SIGINT, so that these signals do not end the process by themselves.
     pub(crate) fn install_handlers() -> io::Result<Self> {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
@@ -23,7 +23,7 @@ impl ShutdownSignals {
         })
     }
 
-    /// Waits for either.
+    /// Waits for a SIGTERM or a SIGINT.
     pub(crate) async fn wait_for_signal(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}
@@ -31,14 +31,15 @@ impl ShutdownSignals {
         }
     }
 
-    /// Waits for two of them.
+    /// Waits until two shutdown signals, SIGTERM or SIGINT, have arrived.
     pub(crate) async fn wait_for_two_signals(&mut self) {
         self.wait_for_signal().await;
         self.wait_for_signal().await;
     }
 }
 
-/// From now on SIGHUP no longer ends the process. The future notifies `reload` of each one.
+/// Installs a handler for SIGHUP, so that the signal does not end the process. The returned future notifies `reload` of
+/// each SIGHUP.
 pub(crate) fn notify_on_hangup(reload: Arc<Notify>) -> io::Result<impl Future<Output = ()>> {
     let mut hangup = signal(SignalKind::hangup())?;
     Ok(async move {
@@ -49,13 +50,14 @@ pub(crate) fn notify_on_hangup(reload: Arc<Notify>) -> io::Result<impl Future<Ou
     })
 }
 
-/// Signals this process when its parent, `parent`, ends; and ends it now if the parent has ended.
+/// Has the kernel send SIGTERM to this process when its parent exits. `parent` is the parent's process ID.
 ///
 /// # Errors
 /// The kernel refused, or the parent has ended already.
 pub(crate) fn exit_with_parent(parent: u32) -> io::Result<()> {
     rustix::process::set_parent_process_death_signal(Some(KillSignal::TERM))?;
-    // Between the fork and the line above the parent may have ended without a signal to us.
+    // Check that the parent still runs. If it exited before the death signal was set up, this process would never get
+    // that signal.
     let current = rustix::process::getppid().map(|pid| pid.as_raw_nonzero().get().unsigned_abs());
     if current == Some(parent) {
         Ok(())

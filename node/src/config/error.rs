@@ -6,20 +6,20 @@ use std::path::PathBuf;
 /// Why the configuration is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    /// The file cannot be read.
+    /// The configuration file cannot be read.
     #[error("the configuration file {path} cannot be read")]
     FileUnreadable {
-        /// The file.
+        /// The configuration file's path.
         path: PathBuf,
-        /// Why.
+        /// Why the file could not be read.
         source: std::io::Error,
     },
     /// The file has an unknown key or a value of the wrong type, or is not TOML.
     #[error("the configuration file {path} is invalid: {reason}")]
     FileInvalid {
-        /// The file.
+        /// The configuration file's path.
         path: PathBuf,
-        /// What is wrong in it, and where.
+        /// What is wrong in the file, and where.
         reason: String,
     },
     /// A required setting is missing.
@@ -29,7 +29,7 @@ pub enum ConfigError {
     Missing {
         /// The flag's name without dashes.
         flag: &'static str,
-        /// Its environment variable.
+        /// The flag's environment variable.
         variable: String,
     },
     /// A value is of the right kind but out of bounds.
@@ -53,17 +53,18 @@ pub enum ConfigError {
         /// The host name.
         host_name: String,
     },
-    /// Open to the network without TLS and tokens.
+    /// A port would be reachable from other hosts without authentication, and `--insecure` is not set.
     #[error(
         "{flag} is {address}, which other hosts can reach, but that port has no authentication; set --tls-cert and --bootstrap-token-file for clients and --peer-cert for peers, or listen on 127.0.0.1 or [::1], or set --insecure if you trust the network"
     )]
     Insecure {
         /// The flag's name without dashes.
         flag: &'static str,
-        /// The address.
+        /// The address on which the port would listen.
         address: SocketAddr,
     },
-    /// Anyone could expire every lease and grace period.
+    /// `--test-clock` is set without `--insecure`. The test clock lets anyone expire every claim lease and grace
+    /// period.
     #[error(
         "--test-clock lets any request advance the clock that expires leases and grace periods; it is only for tests, and requires --insecure"
     )]

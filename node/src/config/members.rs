@@ -11,7 +11,7 @@ pub struct Members(BTreeMap<u64, String>);
 /// The syntax of a member list, for error messages.
 const MEMBER_LIST_SYNTAX: &str = "a comma-separated list of ID=HOST:PORT, such as 1=10.0.0.1:7401,2=10.0.0.2:7401,3=10.0.0.3:7401";
 
-/// The text is not a list of members.
+/// The error for a `--cluster` value that is not a valid list of members.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{problem}; expected {MEMBER_LIST_SYNTAX}")]
 pub struct InvalidMembers {
@@ -19,7 +19,7 @@ pub struct InvalidMembers {
 }
 
 impl Members {
-    /// Members with the ids from the first one on, in the order of their addresses.
+    /// Creates a member list that numbers `addresses` in order, starting with the id `first`.
     pub(super) fn with_consecutive_ids(
         first: u64,
         addresses: impl IntoIterator<Item = String>,
@@ -27,7 +27,7 @@ impl Members {
         Self((first..).zip(addresses).collect())
     }
 
-    /// Members by id, in the order of their ids.
+    /// Iterates over the members' ids and peer addresses, in the order of the ids.
     pub fn iter(&self) -> impl Iterator<Item = (u64, &str)> {
         self.0.iter().map(|(id, address)| (*id, address.as_str()))
     }
@@ -89,7 +89,7 @@ fn parse_member(item: &str) -> Result<(u64, String), InvalidMembers> {
 pub(super) fn parse_host_and_port(address: &str) -> Result<(&str, u16), &'static str> {
     let (host, port) = address.rsplit_once(':').ok_or("has no port")?;
     let port = port.parse::<u16>().ok().filter(|port| *port > 0);
-    // A bare IPv6 address would swallow its last group as the port.
+    // Require brackets around an IPv6 address. Without them, its last group would be mistaken for the port.
     let host_fits = !host.is_empty()
         && (!host.contains(':') || (host.starts_with('[') && host.ends_with(']')))
         && host.bytes().all(|byte| byte.is_ascii_graphic());

@@ -35,15 +35,17 @@ use crate::logging::LogFormat;
 use crate::memory::{self, ByteSize};
 use crate::tls::Files;
 
-/// Silences noisy dependencies. openraft logs an unreachable member about forty times a second. sled does not sync its settings
-/// file, so after a power loss it reports the file as corrupt and rewrites it.
+/// The default log filter, which silences noisy dependencies. openraft logs an unreachable member about forty times a
+/// second. sled does not sync its settings file, so after a power loss it reports the file as corrupt and rewrites it.
 const LOG_FILTER_DEFAULT: &str = "info,openraft=off,sled::config=error";
 
-/// Long enough for a liveness probe or a watchdog to restart a member that hangs.
+/// The default for how long a stopping node waits until the cluster can do without it. It is long enough for a liveness
+/// probe or a watchdog to restart a member that hangs.
 const STOP_WAIT_DEFAULT_MS: u64 = 60_000;
 const STOP_WAIT_MS_MAX: u64 = 3_600_000;
 
-/// Maximum requests or connections at once; a semaphore bounds each, and panics far above this.
+/// Upper bound for the flags that limit concurrent requests or connections. Each such limit sizes a semaphore, which
+/// panics on far larger values.
 const CONCURRENCY_LIMIT_MAX: usize = 1_000_000;
 
 /// A node's settings, complete and checked.
@@ -53,7 +55,7 @@ pub struct Settings {
     pub node_id: u64,
     /// The data directory.
     pub data_dir: PathBuf,
-    /// Where HTTP is served.
+    /// The address on which the node serves HTTP.
     pub listen: SocketAddr,
     /// The address of the peer listener.
     pub peer_listen: SocketAddr,
@@ -69,9 +71,10 @@ pub struct Settings {
     pub bootstrap_token_file: Option<PathBuf>,
     /// The issuers whose JWTs are accepted.
     pub jwt_issuers: Vec<Issuer>,
-    /// The port for a kube-apiserver, if there is one.
+    /// The settings of the port that serves a kube-apiserver as an aggregated API; `None` if that port is off.
     pub aggregated: Option<Aggregated>,
-    /// How stale the state may be for a local read.
+    /// How long this node may go without contact with the leader before it refuses local reads; `None` if there is no
+    /// limit.
     pub read_staleness_ms_max: Option<u64>,
     /// Whether TLS ports also accept plaintext.
     pub allow_plain: bool,
@@ -81,13 +84,14 @@ pub struct Settings {
     pub log_format: LogFormat,
     /// Which log lines are kept, in the syntax of `tracing`'s filter.
     pub log_filter: String,
-    /// How long it waits for the shutdown lock.
+    /// How long a stopping node waits for the shutdown lock, which lets members stop only one at a time.
     pub stop_wait: Duration,
-    /// Bounds of the HTTP server.
+    /// The HTTP server's limits, such as timeouts and the maximum number of connections.
     pub limits: Limits,
-    /// The memory limit that the operator has set.
+    /// The value of `--memory-limit`; `None` if the flag is not set.
     pub memory_limit_bytes: Option<u64>,
-    /// The parent process with which this one exits; set by `ipamd dev` for its children.
+    /// The ID of a parent process: this process exits when that process does. `ipamd dev` sets it for the nodes that it
+    /// starts.
     pub exit_with_parent: Option<u32>,
     /// Overrides the interval of the state checks.
     pub state_check_interval: Option<Duration>,
@@ -205,7 +209,7 @@ impl Settings {
     }
 }
 
-/// The files of both ports.
+/// Returns the TLS files of the HTTP port and of the peer port, in that order. `None` means that the port has no TLS.
 fn tls_files_from_flags(flags: &ServeFlags) -> Result<(Option<Files>, Option<Files>), ConfigError> {
     let missing = |flag| ConfigError::Missing {
         flag,

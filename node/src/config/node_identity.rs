@@ -7,7 +7,7 @@ use super::{ConfigError, HeadlessService, Members, ServeFlags};
 /// Maximum number of initial members. Each write waits for a majority of them.
 const INITIAL_MEMBERS_MAX: u64 = 9;
 
-/// This node's id and cluster.
+/// This node's id and host name, and the cluster's initial members.
 #[derive(Debug)]
 pub(super) struct NodeIdentity {
     pub(super) node_id: u64,
@@ -52,7 +52,8 @@ impl NodeIdentity {
         })
     }
 
-    /// Node `n` is the pod with ordinal `n - 1`, wherever the set begins.
+    /// Derives the node id and the members from the pod names of a `StatefulSet`. Node `n` is the pod with ordinal
+    /// `n - 1`, even if the ordinals do not start at 0.
     fn from_stateful_set(
         service: &HeadlessService,
         (start, replicas): (u64, Option<u64>),

@@ -16,7 +16,7 @@ pub struct HeadlessService {
     port: u16,
 }
 
-/// The text is not a service and a port.
+/// The error for a `--cluster-dns` value that is not of the form `NAME:PORT`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{text}` {problem}; expected NAME:PORT, such as ipamd.default.svc.cluster.local:7401")]
 pub struct InvalidService {
@@ -47,7 +47,7 @@ impl TryFrom<String> for HeadlessService {
     }
 }
 
-/// The pods of one set under its service.
+/// The pods of one `StatefulSet`, which have DNS names under its headless service.
 #[derive(Debug)]
 pub(super) struct StatefulSetPods<'a> {
     service: &'a HeadlessService,
@@ -55,13 +55,13 @@ pub(super) struct StatefulSetPods<'a> {
 }
 
 impl<'a> StatefulSetPods<'a> {
-    /// The set to which a host of this name belongs, and the host's ordinal if its name has one.
-    /// Without one the set is taken to have the name of its service, as is customary.
+    /// Splits a pod's host name, such as `ipamd-2`, into its `StatefulSet` and its ordinal. If the name has no ordinal,
+    /// assumes that the set has the same name as its service, as is customary.
     pub(super) fn set_and_ordinal_of_host(
         service: &'a HeadlessService,
         host_name: &'a str,
     ) -> (StatefulSetPods<'a>, Option<u64>) {
-        // A pod's host name is without a domain; if it has one, the pod's name is in front.
+        // Drop any domain from the host name. The pod's name is the first label.
         let pod = host_name.split('.').next().unwrap_or_default();
         let of_pod = pod
             .rsplit_once('-')
@@ -76,12 +76,13 @@ impl<'a> StatefulSetPods<'a> {
         )
     }
 
-    /// The host of the pod with an ordinal.
+    /// The DNS name of the pod with this ordinal, such as `ipamd-0.ipamd.default.svc`.
     pub(super) fn pod_host_name(&self, ordinal: u64) -> String {
         format!("{}-{ordinal}.{}", self.set, self.service.name)
     }
 
-    /// The first `replicas` pods of a set that begins with an ordinal, as members: the id is the ordinal plus 1.
+    /// Returns `replicas` pods as members, beginning with the ordinal `start`. A member's id is its pod's ordinal plus
+    /// 1.
     pub(super) fn members(&self, start: u64, replicas: u64) -> Members {
         let ordinals = start..start.saturating_add(replicas);
         Members::with_consecutive_ids(

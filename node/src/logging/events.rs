@@ -15,15 +15,15 @@ pub(crate) struct RequestLogContext<'a> {
     pub(crate) request_id: &'a str,
     /// The caller; empty if anonymous.
     pub(crate) actor: &'a str,
-    /// The address.
+    /// The client's IP address.
     pub(crate) source: &'a str,
-    /// From its arrival to the answer.
+    /// The time from the request's arrival to its response.
     pub(crate) duration: Duration,
-    /// Revision of the state after it.
+    /// The state's revision after the request.
     pub(crate) revision: u64,
 }
 
-/// A claim got a block.
+/// Logs that a claim was allocated a block.
 pub(crate) fn log_claim_allocated(claim: &ClaimView, context: RequestLogContext<'_>) {
     tracing::info!(
         target: TARGET,
@@ -42,7 +42,7 @@ pub(crate) fn log_claim_allocated(claim: &ClaimView, context: RequestLogContext<
     );
 }
 
-/// A claim gave its block back.
+/// Logs that a claim released its block.
 pub(crate) fn log_claim_released(claim: &ClaimView, context: RequestLogContext<'_>) {
     tracing::info!(
         target: TARGET,
@@ -61,7 +61,7 @@ pub(crate) fn log_claim_released(claim: &ClaimView, context: RequestLogContext<'
     );
 }
 
-/// Claims of a pool gave their blocks back in one command: one line, however many they are.
+/// Logs that one command released claims of a pool, in a single line for all of those claims.
 pub(crate) fn log_bulk_release(tally: &PoolTally, context: RequestLogContext<'_>) {
     tracing::info!(
         target: TARGET,
@@ -77,7 +77,7 @@ pub(crate) fn log_bulk_release(tally: &PoolTally, context: RequestLogContext<'_>
     );
 }
 
-/// A holder got back the block that it had.
+/// Logs that a holder got back the block that it had released earlier.
 pub(crate) fn log_block_reacquired(claim: &ClaimView, context: RequestLogContext<'_>) {
     tracing::info!(
         target: TARGET,
@@ -97,7 +97,7 @@ pub(crate) fn log_block_reacquired(claim: &ClaimView, context: RequestLogContext
     );
 }
 
-/// An operator freed a retained block early.
+/// Logs that an operator reclaimed a block that ipamd still kept for its last holder.
 pub(crate) fn log_manual_reclaim(allocation: &AllocationView, context: RequestLogContext<'_>) {
     tracing::info!(
         target: TARGET,
@@ -116,7 +116,7 @@ pub(crate) fn log_manual_reclaim(allocation: &AllocationView, context: RequestLo
     );
 }
 
-/// A lease or grace period expired. There is no request, so the leader logs it.
+/// Logs that a claim lease or grace period expired. The leader calls this, because no request causes an expiry.
 pub(crate) fn log_lease_or_grace_expiry(event: &EventView) {
     let what = match event.kind {
         EventKind::Expired => "expired",
@@ -139,7 +139,7 @@ pub(crate) fn log_lease_or_grace_expiry(event: &EventView) {
     );
 }
 
-/// A pool's fullness passed 0.8, 0.9 or 0.95 on the way up.
+/// Warns that a pool's fullness has risen past 0.8, 0.9 or 0.95.
 pub(crate) fn log_pool_near_exhaustion(
     tenant: &str,
     pool: &str,
@@ -160,7 +160,7 @@ pub(crate) fn log_pool_near_exhaustion(
     );
 }
 
-/// A change that no other log event covers.
+/// Logs a change for which there is no more specific log event.
 pub(crate) fn log_generic_change(
     operation: &str,
     path: &str,
@@ -171,8 +171,8 @@ pub(crate) fn log_generic_change(
     tracing::info!(target: AUDIT, operation, path, actor, source, request_id, "changed");
 }
 
-/// A write or an unauthorized read was refused: logs the request, the caller and the error code. Requests that met a busy or
-/// leaderless cluster are not logged: nothing was decided about them, and they come in floods.
+/// Logs a refused write or unauthorized read, with its caller and error code. Requests that fail because the cluster is
+/// busy or has no leader are not logged: nothing was decided about them, and they come in floods.
 pub(crate) fn log_request_refused(
     operation: &str,
     path: &str,
@@ -185,12 +185,13 @@ pub(crate) fn log_request_refused(
     tracing::info!(target: AUDIT, operation, path, actor, source, request_id, status, code, "refused");
 }
 
-/// A handler panicked. The request is answered 500; the message is in the line of the panic itself.
+/// Logs that a handler panicked, with the panic's message. The request gets a 500.
 pub(crate) fn log_handler_panic(operation: &str, request_id: &str, message: &str) {
     tracing::error!(target: TARGET, operation, request_id, message, "a handler panicked");
 }
 
-/// Three decimal places, since most durations differ by less than a millisecond.
+/// Converts a duration to milliseconds with three decimal places, because most durations differ by less than a
+/// millisecond.
 fn to_fractional_ms(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 1e6).round() / 1e3
 }

@@ -16,12 +16,13 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// Target of the lines about work that was done.
+/// The `tracing` target of the log lines about completed work, such as an allocation.
 pub const TARGET: &str = "ipamd";
-/// Target of the lines about refused mutations: the node's audit log.
+/// The `tracing` target of the node's audit log, which records refused requests and the changes that have no event of
+/// their own.
 pub const AUDIT: &str = "ipamd::audit";
 
-/// The pause after each write.
+/// How long the log thread sleeps after each flush of stderr, so that it writes lines in batches.
 const LOG_WRITE_PAUSE: Duration = Duration::from_millis(10);
 
 /// The log format.
@@ -38,14 +39,14 @@ pub enum LogFormat {
 /// Why logging could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The filter is invalid.
+    /// The log filter is invalid.
     #[error(
         "log-filter is `{filter}`, which is not a valid filter; expected levels and targets such as `info` or `warn,node=debug`"
     )]
     Filter {
-        /// As given.
+        /// The log filter as it was given.
         filter: String,
-        /// What is wrong with it.
+        /// What is wrong with the filter.
         source: tracing_subscriber::filter::ParseError,
     },
     /// Logging was already started in this process.
@@ -68,7 +69,7 @@ impl Write for BufferedStderr {
     }
 }
 
-/// Flushes the log on drop; kept until the process exits.
+/// The handle to the process's log. Keep it until the process exits: dropping it flushes the log.
 #[derive(Debug)]
 pub struct Log {
     dropped: ErrorCounter,
@@ -87,8 +88,8 @@ impl Log {
             filter: filter.to_owned(),
             source,
         })?;
-        // rustls logs each failed handshake if any crate of the build enables its feature `logging`, as kube-rs does. The node
-        // logs those itself, at a limited rate.
+        // Silence rustls unless the filter names it. rustls logs each failed handshake if any crate of the build
+        // enables its feature `logging`, as kube-rs does, and the node already logs those failures at a limited rate.
         let targets = if targets.iter().any(|(target, _)| target == "rustls") {
             targets
         } else {
@@ -116,7 +117,7 @@ impl Log {
         })
     }
 
-    /// Counts the lines that were dropped because stderr was read too slowly.
+    /// Returns a counter of the log lines that were dropped because stderr was read too slowly.
     pub fn dropped_lines(&self) -> DroppedLines {
         DroppedLines(self.dropped.clone())
     }
@@ -127,7 +128,7 @@ impl Log {
 pub struct DroppedLines(ErrorCounter);
 
 impl DroppedLines {
-    /// Lines since the start.
+    /// The number of log lines dropped since the process started.
     pub fn count(&self) -> usize {
         self.0.dropped_lines()
     }

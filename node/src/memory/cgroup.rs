@@ -2,12 +2,13 @@
 //!
 //! A limit may be on an ancestor: a pod, or a systemd slice. A cgroup v2 namespace hides the ancestors of its root.
 //!
-//! Page cache counts against the limit, too, but the kernel reclaims that before it kills, and a node syncs what it writes,
-//! so none of it stays dirty.
+//! The page cache counts against the limit too, but can be ignored: the kernel reclaims clean pages before it kills a
+//! process, and a node syncs what it writes, so no page stays dirty.
 
 use std::path::{Path, PathBuf};
 
-/// The smallest limit on the way to the root, given `/proc/self/cgroup`, `/proc/self/mountinfo` and a way to read files.
+/// Returns the smallest memory limit of this process's cgroup and its ancestors; `None` if there is no limit. `groups`
+/// is the text of `/proc/self/cgroup`, and `mounts` that of `/proc/self/mountinfo`.
 pub(super) fn cgroup_limit_bytes(
     groups: &str,
     mounts: &str,
@@ -18,17 +19,18 @@ pub(super) fn cgroup_limit_bytes(
         .flat_map(|mount| cgroup_limit_files(groups, mount));
     let limits = files.filter_map(|file| {
         let text = read(&file)?;
-        // In a container of version 1, only `memory.stat` shows the limits of ancestors.
+        // In a container under cgroup v1, only this line of `memory.stat` shows the limits of ancestor cgroups.
         let inherited = text
             .lines()
             .find_map(|line| line.strip_prefix("hierarchical_memory_limit "));
-        // `max` is no limit.
+        // The value `max` means no limit. It does not parse as a number, and so is skipped.
         inherited.unwrap_or(&text).trim().parse().ok()
     });
     limits.min()
 }
 
-/// The files with limits below one mount; none if it is not of the memory controller.
+/// The paths of the files that may hold this process's memory limits, under one line of `mountinfo`. Empty unless that
+/// mount has the cgroup memory controller.
 fn cgroup_limit_files(groups: &str, mount: &str) -> Vec<PathBuf> {
     let Some((before, after)) = mount.split_once(" - ") else {
         return Vec::new();
@@ -36,7 +38,7 @@ fn cgroup_limit_files(groups: &str, mount: &str) -> Vec<PathBuf> {
     let before: Vec<_> = before.split(' ').collect();
     let after: Vec<_> = after.split(' ').collect();
     let (controller, names) = match after[..] {
-        // Above `memory.high` a process without swap is throttled almost to a halt.
+        // Treat `memory.high` as a limit too, because above it a process without swap is throttled almost to a halt.
         ["cgroup2", ..] => ("", ["memory.max", "memory.high"]),
         ["cgroup", _, options] if options.split(',').any(|it| it == "memory") => {
             ("memory", ["memory.limit_in_bytes", "memory.stat"])
@@ -52,7 +54,8 @@ fn cgroup_limit_files(groups: &str, mount: &str) -> Vec<PathBuf> {
         return Vec::new();
     };
     let [root, point] = [root, point].map(|path| path.replace("\\040", " ").replace("\\134", "\\"));
-    // A container's mount begins at its own group.
+    // Make the cgroup's path relative to the mount's root, because a container's mount begins at the container's own
+    // cgroup.
     let Ok(below) = Path::new(group).strip_prefix(root) else {
         return Vec::new();
     };

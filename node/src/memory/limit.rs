@@ -7,35 +7,37 @@ use rustix::process::{Resource, getrlimit};
 
 use super::{MIB, cgroup};
 
-/// Thread stacks count against a resource limit in full, although they are hardly touched.
+/// The allowance for thread stacks under `RLIMIT_DATA` or `RLIMIT_AS`. Those limits count each stack's full size,
+/// although little of it is used.
 const THREAD_STACKS_BYTES: u64 = 40 * MIB;
 
 /// The most memory that this process can have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limit {
-    /// The limit.
+    /// The memory limit in bytes.
     pub bytes: u64,
-    /// Its source.
+    /// What imposes the limit.
     pub source: LimitSource,
 }
 
-/// The source of a limit.
+/// What imposes a memory limit on this process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LimitSource {
-    /// `--memory-limit`.
+    /// The flag `--memory-limit`.
     Flag,
-    /// The control group.
+    /// The process's cgroup, or an ancestor of that cgroup.
     Cgroup,
-    /// `RLIMIT_DATA`.
+    /// The resource limit `RLIMIT_DATA`.
     Data,
-    /// `RLIMIT_AS`.
+    /// The resource limit `RLIMIT_AS`.
     AddressSpace,
     /// The host's memory.
     Physical,
 }
 
 impl Limit {
-    /// The smallest of all limits. The flag can only lower it: the kernel enforces the others anyway.
+    /// Returns the smallest of the memory limits that apply to this process. `flag_bytes`, from `--memory-limit`, can
+    /// only lower the result, because the kernel enforces the other limits anyway.
     pub fn find(flag_bytes: Option<u64>) -> Self {
         let read = |path: &str| read_to_string(path).unwrap_or_default();
         let cgroup = cgroup::cgroup_limit_bytes(
@@ -43,7 +45,7 @@ impl Limit {
             &read("/proc/self/mountinfo"),
             |path| read_to_string(path).ok(),
         );
-        // Code and libraries take address space, too.
+        // Subtract the size of the executable and its libraries, which also count against `RLIMIT_AS`.
         let address_space = getrlimit(Resource::As).current.map(|bytes| {
             let status = read("/proc/self/status");
             let [code, libraries] =
@@ -96,7 +98,7 @@ pub fn resident_bytes() -> Option<u64> {
     proc_status_bytes(&read_to_string("/proc/self/status").ok()?, "RssAnon:")
 }
 
-/// A size in `/proc/self/status`, in bytes.
+/// Reads the field `name`, such as `RssAnon:`, from the text of `/proc/self/status`, and converts it to bytes.
 fn proc_status_bytes(status: &str, name: &str) -> Option<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix(name))?;
     let kib: u64 = line.split_whitespace().next()?.parse().ok()?;

@@ -1,6 +1,7 @@
 //! This process's memory: its limit, how the limit is divided, and how much is in use.
 //!
-//! The alarm itself is part of the state (`allocator::memory`). `replica::memory` connects the two.
+//! The memory alarm is part of the replicated state (`allocator::memory`). `replica::memory` connects it to this
+//! module.
 
 mod cgroup;
 mod limit;
@@ -13,27 +14,29 @@ const MIB: u64 = 1 << 20;
 
 /// The smallest limit that fits all [`Shares`]. An idle node already takes up to 80 MiB.
 pub const LIMIT_BYTES_MIN: u64 = 128 * MIB;
-/// Thread stacks, connections, the log's buffers and the allocator's slack.
+/// The fixed memory allowance for thread stacks, connections, the log's buffers and the memory allocator's slack.
 const PROCESS_OVERHEAD_BYTES: u64 = 96 * MIB;
 
-/// How a limit is divided.
+/// How a node's memory limit is divided among its state, caches, requests and responses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Shares {
-    /// The budget for the state. It fits twice: a node holds two states while it installs a snapshot, and two versions of each
-    /// page that changes while it writes one.
+    /// The memory budget for the state. The limit leaves room for twice this amount: a node holds two states while it
+    /// installs a snapshot, and two versions of each page that changes while it writes a snapshot.
     pub state_bytes: u64,
-    /// Recent entries of the log.
+    /// The memory budget for the cache of recent Raft log entries.
     pub log_cache_bytes: u64,
-    /// sled's cache.
+    /// The memory budget for the cache of sled, which stores the checkpoint.
     pub checkpoint_bytes: u64,
-    /// Bodies of the requests in progress. Parsed and answered, a body takes several times its size.
+    /// The memory budget for the bodies of requests in progress. Parsing and answering a body takes several times its
+    /// size.
     pub bodies_bytes: u64,
-    /// Responses that are being built or sent.
+    /// The memory budget for responses that are being built or sent.
     pub responses_bytes: u64,
 }
 
 impl Shares {
-    /// The shares of a limit. The caches, the bodies and the responses come out of the fixed part and an eighth of the limit.
+    /// Divides a memory limit into shares. `PROCESS_OVERHEAD_BYTES` and an eighth of the limit are set aside, also for
+    /// the caches, bodies and responses. The state gets half of the rest.
     pub fn of(limit_bytes: u64) -> Self {
         let left = limit_bytes.saturating_sub(PROCESS_OVERHEAD_BYTES + limit_bytes / 8);
         Self {
@@ -45,13 +48,13 @@ impl Shares {
         }
     }
 
-    /// Even a tiny node holds a small state.
+    /// The smallest budget for the state, so that even a node with very little memory can hold a small state.
     pub fn state_bytes_min(limit_bytes: u64) -> u64 {
         limit_bytes / 16
     }
 }
 
-/// The smaller of a default and a share.
+/// Returns the size `default`, capped at the memory budget `share_bytes`.
 pub fn at_most(default: usize, share_bytes: u64) -> usize {
     usize::try_from(share_bytes).map_or(default, |share| share.min(default))
 }

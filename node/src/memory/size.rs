@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, de};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ByteSize(pub u64);
 
-/// The text is not a size.
+/// The error for a text that is not a byte size, such as `512MiB`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "`{0}` is not a size; write a number of bytes, or a number with a unit such as 512MiB, 1.5Gi or 2GB"
@@ -19,7 +19,7 @@ pub struct InvalidSize(String);
 impl FromStr for ByteSize {
     type Err = InvalidSize;
 
-    /// Units are those of Kubernetes, with or without `B`: `Mi` is 2^20 and `M` is 10^6.
+    /// Parses a byte size. The units are those of Kubernetes, with or without `B`: `Mi` is 2^20 and `M` is 10^6.
     fn from_str(text: &str) -> Result<Self, InvalidSize> {
         parse_byte_size(text.trim())
             .map(Self)

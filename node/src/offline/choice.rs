@@ -29,22 +29,25 @@ pub(super) struct Chosen {
     pub(super) report: String,
 }
 
-/// How far a source reaches.
+/// How recent the state of one restore source is. The source that reaches furthest is restored.
 struct Reach {
     cluster_id: Option<u128>,
     last: Option<LogId>,
-    /// See [`Loaded::committed_index`].
+    /// The highest log index that the source shows the cluster to have committed. The source's state may lack that
+    /// entry.
     committed_index: u64,
-    /// The source has every write that was acknowledged before this time. A disk's time is no such proof, so it is `None`.
+    /// The source has every write that was acknowledged before this time. `None` if the source proves no such time, as
+    /// a node's data directory never does.
     proven_until_ms: Option<u64>,
     is_damaged: bool,
     /// The source's line in the report, without its path.
     summary: String,
 }
 
-/// Loads the source that reaches furthest.
+/// Loads the source with the most recent state.
 ///
-/// With one path, any damage is an error, and the operator decides. With several, a damaged source counts as far as it can be read.
+/// With one path, any damage is an error, so that the operator decides what to do. With several paths, a damaged source
+/// counts as far as it can be read.
 pub(super) async fn choose_source(
     env: &Arc<dyn Env>,
     paths: &[PathBuf],
@@ -81,7 +84,8 @@ pub(super) async fn choose_source(
     })
 }
 
-/// The position and state of the source that reaches furthest, and the lines that list all sources.
+/// Loads every source to find the most recent state. Returns that source's position in `sources.all`, its state, and
+/// the report lines that list all sources.
 async fn compare_sources(
     env: &Arc<dyn Env>,
     sources: &Sources,
@@ -90,11 +94,11 @@ async fn compare_sources(
 ) -> Result<(usize, Loaded, String), OfflineCommandError> {
     let (mut reaches, mut last_loaded) = (Vec::new(), None);
     for source in &sources.all {
-        // One state at a time, since each can take most of the memory.
+        // Drop the previous state before loading the next, because each state can take most of the memory.
         drop(last_loaded.take());
         reaches.push(match source.load(env, until).await {
             Ok(loaded) => Ok(Reach::of(source, last_loaded.insert(loaded))),
-            // The source may well reach furthest, so it must not be passed over.
+            // Fail rather than skip a source that is only inaccessible, because it may have the most recent state.
             Err(error) if paths.len() > 1 && error.is_access_problem() => return Err(error),
             Err(error) => Err(format_error_chain(&error)),
         });
@@ -108,7 +112,7 @@ async fn compare_sources(
     if paths.len() == 1 && !reaches.iter().all(is_intact) {
         return Err(OfflineCommandError::OneUnusable(list(None)));
     }
-    // With `until`, a nightly backup in the same directory may be too new.
+    // With `until`, consider only continuous backups: a nightly backup in the same directory may be newer than `until`.
     let candidates = reaches.iter().enumerate();
     let candidates =
         candidates.filter(|(at, _)| until.is_none() || is_continuous(&sources.all[*at]));
@@ -121,7 +125,8 @@ async fn compare_sources(
         None => sources.all[position].load(env, until).await?,
     };
     if paths.len() > 1 {
-        // The chosen log has the committed entries of the other sources, so their marks hold for it too.
+        // The chosen log has the committed entries of the other sources, so it is complete up to the latest time that
+        // any source proves.
         let backup = &mut loaded.backup;
         let last_write_ms = backup.state().clock().wall_ms();
         let own_ms = backup
@@ -172,7 +177,7 @@ impl Reach {
     }
 }
 
-/// A line for each source. Unless one is `chosen`, the lines also have the cluster IDs.
+/// Formats one report line for each source. If no source is `chosen`, the lines also show the cluster IDs.
 fn list_sources(
     sources: &Sources,
     reaches: &[Result<Reach, String>],

@@ -11,7 +11,7 @@ use raft_store::{IdentityError, SnapshotError};
 /// Why an offline command failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OfflineCommandError {
-    /// A file or stream.
+    /// Reading or writing a file or stream failed.
     #[error("{action} {} failed", path.display())]
     Io {
         action: &'static str,
@@ -24,12 +24,14 @@ pub(crate) enum OfflineCommandError {
     /// A data directory has nothing to restore.
     #[error("the node of {} has never been in a cluster", .0.display())]
     NoLog(PathBuf),
-    /// The newest cluster may be an empty reinstallation, so the operator must choose. It has a line for each source.
+    /// The sources are from several clusters. The operator must choose, because the newest cluster may be an empty
+    /// reinstallation. The string has a line for each source.
     #[error(
         "the sources are from several clusters, so you must choose; pass only those of the cluster that you lost as --from:\n{0}"
     )]
     SeveralClusters(String),
-    /// The only directory has a source that is damaged or lacks the time, and another source.
+    /// The only given directory has several sources, and one of them is damaged or does not cover `--until`. The string
+    /// has a line for each source.
     #[error(
         "one of these backups cannot be used, so you must choose; pass one or more of them as --from:\n{0}"
     )]
@@ -40,49 +42,51 @@ pub(crate) enum OfflineCommandError {
     /// A continuous backup cannot be read.
     #[error(transparent)]
     Continuous(#[from] BackupDirError),
-    /// One of its files has lost its name.
+    /// A file of a continuous backup was renamed or compressed, so its name lacks the expected ending.
     #[error("{} is part of the backup, but its name does not end in Z.full or Z.log; decompress or rename it, or move it away to restore without it", .0.display())]
     Renamed(PathBuf),
-    /// Its log has nothing to start from.
+    /// A continuous backup has no intact full backup from which to replay its log. The list describes the damaged
+    /// files.
     #[error("{} has no intact full backup{}{}", .0.display(), if .1.is_empty() { "" } else { ": " }, .1.join("; "))]
     NoFullBackup(PathBuf, Vec<String>),
-    /// It is damaged before its tail.
+    /// A continuous backup is damaged somewhere other than in a torn tail. The fields describe the damage, and give the
+    /// last time that can be restored.
     #[error("the backup is damaged: {}. The last good point is {good}: use another copy, or pass --until {good}", .0.join("; "), good = .1)]
     Damaged(Vec<String>, Time),
-    /// Files are damaged that the requested state does not need.
+    /// The requested state can be restored, but backup files that it does not need are damaged.
     #[error("the state of {good} can be restored, but other files are damaged: {}", .0.join("; "), good = .1)]
     OtherFilesDamaged(Vec<String>, Time),
-    /// `--until` precedes it.
+    /// `--until` is earlier than the oldest full backup, whose time is the field.
     #[error("--until is too early: the oldest full backup was taken just after {0}")]
     TooEarly(Time),
-    /// `--until` is after its end, or between two timelines.
+    /// `--until` is after the end of the continuous backup, or in a gap between two of its timelines.
     #[error("the backup lacks the state of {until}: its log ends at {good}{}", resumes.map_or_else(String::new, |time| format!(", and resumes just after {time}")))]
     NotReached {
         until: Time,
         good: Time,
         resumes: Option<Time>,
     },
-    /// `--until` with a single state.
+    /// `--until` was given for a source that is not a continuous backup, and so has only one state.
     #[error("--until needs the directory of a continuous backup, and {} is not one", .0.display())]
     NotContinuous(PathBuf),
     /// The file is not a backup, or is corrupt.
     #[error("the backup cannot be used")]
     Backup(#[source] SnapshotError),
-    /// A snapshot in a data directory.
+    /// A snapshot in a data directory cannot be used.
     #[error(
         "a file of the data directory cannot be used (a node moves a damaged snapshot aside, and starts if its other files are complete)"
     )]
     Snapshot(#[source] SnapshotError),
-    /// The directory.
+    /// The data directory that is being verified or backed up cannot be used.
     #[error("the data directory cannot be used")]
     Directory(#[source] DirectoryError),
-    /// A data directory that is a source.
+    /// A data directory that was given with `--from` cannot be read.
     #[error("the data directory {} cannot be read: {}", .0.display(), .1.describe_for_restore())]
     Disk(PathBuf, Box<DirectoryError>),
     /// The target directory cannot be used.
     #[error(transparent)]
     Target(#[from] IdentityError),
-    /// The records contradict each other.
+    /// The loaded state fails the consistency check: its records contradict each other.
     #[error(
         "the state is inconsistent: {0}; restore an older backup, or rebuild the node from another one"
     )]
@@ -90,7 +94,8 @@ pub(crate) enum OfflineCommandError {
 }
 
 impl OfflineCommandError {
-    /// Whether a source's data may be intact, and something else is in the way, such as a running node or missing permissions.
+    /// Whether this error only prevents access to a source whose data may be intact, as a running node or missing
+    /// permissions do.
     pub(super) fn is_access_problem(&self) -> bool {
         match self {
             Self::Disk(_, error) => error.is_access_problem(),

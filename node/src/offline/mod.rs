@@ -79,14 +79,15 @@ pub(crate) async fn run_verify_command(what: SourceFlags) -> Result<String, Offl
         _ => None,
     });
     let (backup, mut report) = if let Some(dir) = data_dir {
-        // Opening the directory would move a damaged snapshot aside.
+        // Check the snapshots first, because opening the directory would move a damaged snapshot aside.
         let checked = Backup::check_snapshots(env.fs().as_ref(), &dir);
         checked.map_err(OfflineCommandError::Snapshot)?;
         load_data_dir(&env, &dir).await?
     } else {
         let chosen = choose_source(&env, &what.from, what.until).await?;
         let line = match what.until.is_none().then(|| check_other_files(&chosen)) {
-            // With several sources, the operator needs the list of them more than an error.
+            // With several sources, turn the error into a warning, so that the operator still sees the report that
+            // lists the sources.
             Some(Err(error)) if has_several_paths => format!("Warning:   {error}\n"),
             checked => checked.transpose()?.unwrap_or_default(),
         };
@@ -103,7 +104,7 @@ pub(crate) async fn run_verify_command(what: SourceFlags) -> Result<String, Offl
     Ok(report)
 }
 
-/// Checks the files that the newest state does not need, and returns a line for the report.
+/// Checks the backup files that the newest state does not need. Returns the report's line about the oldest full backup.
 fn check_other_files(chosen: &Chosen) -> Result<String, OfflineCommandError> {
     let files = if matches!(chosen.source.kind, SourceKind::Continuous) {
         backup_dir::list_files(&chosen.source.path)?
@@ -150,7 +151,8 @@ pub(crate) async fn write_offline_backup(save: BackupFlags) -> Result<String, Of
         (chosen.backup, chosen.report)
     };
     report.push_str(&format_state_report(&backup));
-    // Write to a temporary name until complete. A stream needs one too, since its size is not known in advance.
+    // Write to a temporary file until the backup is complete. Standard output needs such a file too, because the
+    // backup's size is not known in advance.
     let (target, is_stream) = (&save.to, save.to == Path::new("-"));
     let dir = if is_stream {
         std::env::temp_dir()

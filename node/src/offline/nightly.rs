@@ -1,4 +1,5 @@
-//! Finds the newest of the single backups in a directory. It goes by their content, since an operator can give them any name.
+//! Finds the newest `.backup` file in a directory. It compares the files' contents, because an operator can give them
+//! any name.
 
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
@@ -9,12 +10,12 @@ use raft_store::env::Fs;
 use super::error::OfflineCommandError;
 use crate::error_chain::format_error_chain;
 
-/// The file that a restore uses, unless a continuous backup reaches further.
+/// The newest `.backup` file in a directory. A restore uses it unless a continuous backup is more recent.
 pub(super) struct NewestFile {
     pub(super) path: PathBuf,
     /// The newest file of each other cluster.
     pub(super) of_other_clusters: Vec<PathBuf>,
-    /// Why files cannot be read, as clauses.
+    /// For each backup file that cannot be read, a clause that says why.
     pub(super) damage: Vec<String>,
 }
 
@@ -42,15 +43,17 @@ pub(super) fn find_newest_file(
     }))
 }
 
-/// The newest file of each cluster, from the latest cluster to the earliest. The summaries are in the order of the files' names.
+/// Returns the position in `summaries` of each cluster's newest file, from the latest cluster to the earliest.
+/// `summaries` is sorted by file name, and has `None` for a damaged file.
 fn newest_positions(summaries: &[Option<SnapshotSummary>]) -> Vec<usize> {
-    // A damaged file has no age. Nightly names sort by time, so the last one must stop the restore.
+    // A damaged file's age is unknown, but nightly names sort by time. So if the last file is damaged, treat it as the
+    // newest, which makes the restore fail on it.
     if summaries.last() == Some(&None) {
         return vec![summaries.len() - 1];
     }
     let intact = summaries.iter().enumerate();
     let mut intact: Vec<_> = intact.filter_map(|(at, it)| Some((at, (*it)?))).collect();
-    // Within a cluster the index decides, because its wall time can have been corrected.
+    // Within a cluster, order the files by log index, because the cluster's wall time may have been corrected.
     intact.sort_by_key(|(at, it)| Reverse((it.cluster_id, it.last_index, *at)));
     intact.dedup_by_key(|(_, it)| it.cluster_id);
     intact.sort_by_key(|(at, it)| Reverse((it.wall_ms, *at)));

@@ -19,13 +19,14 @@ pub(super) struct Replayed {
     pub(super) backup: Backup,
     /// Lines for the report.
     pub(super) lines: Vec<String>,
-    /// The highest entry that the files show the cluster to have committed.
+    /// The highest log index that the backup's files show the cluster to have committed.
     pub(super) committed_index: u64,
     /// The damage that has kept the replay from reaching the requested state.
     pub(super) damage: Option<OfflineCommandError>,
 }
 
-/// Replays the timeline that reaches furthest, or one that has the state of `until`.
+/// Replays the continuous backup in `dir`. Uses the timeline that reaches furthest or, with `until`, a timeline that
+/// covers that time.
 pub(super) fn replay_directory(
     fs: &dyn Fs,
     dir: &Path,
@@ -48,10 +49,11 @@ pub(super) fn replay_directory(
         };
         let has_later_write = |newer, older| last_write_ms(newer) > last_write_ms(older);
         let furthest = backup_dir::find_furthest_timeline(&files, has_later_write)?;
-        // Log files without a full backup stay, so that they are reported.
+        // Also keep the log files of timelines without a full backup, so that the replay reports them as damage.
         return replay(&|timeline| Some(timeline) <= furthest || !timelines.contains(&timeline));
     }
-    // The timeline that began last before `until` may end before it, while another follower's goes on.
+    // If the usual choice fails, try each timeline alone. The timeline that began last before `until` may also end
+    // before `until`, while another backup follower's timeline goes on.
     let reach = |is_used: &dyn Fn(u64) -> bool| replay(is_used).and_then(Replayed::require_intact);
     reach(&|_| true).or_else(|error| {
         let mut others = timelines.iter().rev();
@@ -84,11 +86,13 @@ fn replay_timelines(
             _ => OfflineCommandError::NoFullBackup(dir.to_owned(), damage),
         });
     };
-    // Before the replay, since a follower may still be appending.
+    // Find the furthest file before the replay. A backup follower may still be appending, and entries that it adds
+    // after the replay would look like entries after a gap.
     let furthest_file = find_furthest_file(all_files, full.timeline);
     let mut reader = LogReader::new(&files, full, backup.state().cluster_id().unwrap_or(0));
     let (mut mark_ms, mut is_applying) = (full.at_ms, true);
-    // After `until`, it reads on to a mark that vouches for that time, and to an entry that the state lacks.
+    // Keep reading past `until` without applying entries, until a time mark shows that the log is complete up to
+    // `until`, and an entry shows that the cluster went on after this state.
     while (mark_ms < until_ms || reader.index == backup.last_index())
         && let Some(frame) = reader.next_frame()?
     {
@@ -117,7 +121,8 @@ fn replay_timelines(
         damage.push(format!("{path} has later entries, which follow a gap"));
     }
     let good = Time(mark_ms.max(backup.state().clock().wall_ms()));
-    // An entry after `until` shows that none before it is missing, even if a slow clock has understated the marks.
+    // An entry from after `until` also proves that no earlier entry is missing, even if a slow clock has made the log's
+    // time marks too early.
     let is_reached = until_ms <= good.0 || !is_applying;
     if let Some(until) = until.filter(|_| !is_reached && damage.is_empty()) {
         let resumes = later.map(|file| Time(file.at_ms));
@@ -154,7 +159,8 @@ fn replay_timelines(
     })
 }
 
-/// The file with the highest entry, and that entry. It skips timelines from before `timeline`, whose cluster may have been rolled back.
+/// Returns the highest log index in the files, and the file that has it. Ignores timelines that ended before `timeline`
+/// began, because their cluster may have been rolled back.
 fn find_furthest_file(files: &[BackupFile], timeline: u64) -> Option<(u64, &BackupFile)> {
     let began_ms = files.iter().find(|file| file.timeline == timeline)?.at_ms;
     // Of each timeline, only the last full backup and the last log file stay in the map.

@@ -66,7 +66,8 @@ pub(super) fn format_state_report(backup: &Backup) -> String {
     )
 }
 
-/// A state without a mark is known to be complete only up to its last entry.
+/// The time up to which the backup is known to have every write. If no such time is recorded, it is the time of the
+/// last entry.
 pub(super) fn complete_until(backup: &Backup) -> Time {
     let completeness = backup.state().restorable_completeness(backup.completeness);
     let marked = completeness.map(|it| it.until_ms);

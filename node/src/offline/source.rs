@@ -17,10 +17,10 @@ use super::report::format_data_dir_report;
 
 const UNREAD_SHOWN_MAX: usize = 10;
 
-/// One place from which a state can be loaded.
+/// A backup or data directory from which a state can be loaded.
 #[derive(Debug)]
 pub(super) struct Source {
-    /// The file, the cluster's subdirectory, or the data directory.
+    /// The backup file, the cluster's subdirectory of a continuous backup, or the data directory.
     pub(super) path: PathBuf,
     pub(super) kind: SourceKind,
 }
@@ -34,31 +34,32 @@ pub(super) enum SourceKind {
     DataDir,
 }
 
-/// The sources that the operator has named, and what else their directories have.
+/// The restore sources that the operator has named, with notes on the other files in their directories.
 #[derive(Debug, Default)]
 pub(super) struct Sources {
     pub(super) all: Vec<Source>,
-    /// The directories that have no source.
+    /// The given directories that contain no backup and no node's data.
     pub(super) empty: Vec<PathBuf>,
     /// Why other backup files in the directories cannot be read, as clauses.
     pub(super) damage: Vec<String>,
-    /// Lines for the report that name the other files, since one may be a packed or renamed part of the backup.
+    /// Report lines that name the files that were not read, because such a file may be a compressed or renamed part of
+    /// the backup.
     pub(super) lines: Vec<String>,
 }
 
-/// The state of a source.
+/// The state that was loaded from one restore source.
 pub(super) struct Loaded {
     pub(super) backup: Backup,
     /// How the state was built, for the report.
     pub(super) report: String,
-    /// The highest entry that the source shows the cluster to have committed. The state may lack it.
+    /// The highest log index that the source shows the cluster to have committed. The loaded state may lack that entry.
     pub(super) committed_index: u64,
     /// The damage at which a continuous backup ends early.
     pub(super) damage: Option<OfflineCommandError>,
 }
 
 impl Sources {
-    /// Adds the sources at a path.
+    /// Adds the restore sources that one `--from` path contains.
     pub(super) fn add(&mut self, env: &dyn Env, from: &Path) -> Result<(), OfflineCommandError> {
         let kind = if from == Path::new("-") {
             SourceKind::Input(copy_standard_input()?)
@@ -118,7 +119,7 @@ impl Sources {
 }
 
 impl Source {
-    /// Loads its state. Only a continuous backup uses `until`.
+    /// Loads the source's state. Only a continuous backup uses `until`.
     pub(super) async fn load(
         &self,
         env: &Arc<dyn Env>,
@@ -147,7 +148,8 @@ impl Source {
         })
     }
 
-    /// The state has the whole log, because a node saves its commit index lazily: the tail can have acknowledged writes.
+    /// Loads a data directory's state, applying its whole log. Entries after the saved commit index may be acknowledged
+    /// writes, because a node saves that index lazily.
     async fn load_data_dir(&self, env: &Arc<dyn Env>) -> Result<Loaded, OfflineCommandError> {
         let found = Backup::of_directory(env, &self.path).await;
         let mut found =
@@ -155,7 +157,8 @@ impl Source {
         if found.identity.cluster.is_none() || found.backup.last_log_id().is_none() {
             return Err(OfflineCommandError::NoLog(self.path.clone()));
         }
-        // With this time, `cluster recover --end` always asks whether the cluster went on without this node.
+        // Record the state as complete only up to its last entry, so that `cluster recover --end` always asks whether
+        // the cluster went on without this node.
         found.backup.completeness = Some(Completeness {
             until_ms: found.backup.state().clock().wall_ms(),
             omits_entries: false,

@@ -105,7 +105,8 @@ pub(super) fn sheet_of_file(
     })
 }
 
-/// How many headings of the first table are where a mapping expects them.
+/// Counts the headings of the mapping's first table that are in their expected columns, in the row of `head` that
+/// matches best. Returns `None` if no table of the mapping has a heading row.
 fn count_mapped_headings(head: &[InputRow], mapping: &[TableMapping]) -> Option<usize> {
     let columns = &mapping.iter().find(|it| it.heading_row.is_some())?.columns;
     let count = |row: &InputRow| {
@@ -119,8 +120,9 @@ fn count_mapped_headings(head: &[InputRow], mapping: &[TableMapping]) -> Option<
     head.iter().map(count).max()
 }
 
-/// The columns, if the rows can be imported as they are read. A table with other columns may have addresses in them, and one
-/// with only the simplest may be a list of networks: both are read to their end first.
+/// Returns the meaning of the columns if the rows can be imported as they are read, or `None` if the whole table must
+/// be read first. That is needed if a column is not an API field, because it may contain addresses, and if the table
+/// has only common columns such as `name` and `cidr`, because it may be a list of networks.
 fn streamed_columns(
     file: &Arc<str>,
     headings: &[String],
@@ -136,7 +138,8 @@ fn streamed_columns(
     let can_stream = (has_export_headings(headings) || has_native_headings(headings))
         && headings.iter().zip(&usual).all(|(heading, field)| field.is_some() || heading.is_empty() || is_counted(heading))
         && !may_be_network_table(&usual)
-        // A written mapping lets the user correct any table but an export, and keeps the flags.
+        // With `--write-mapping`, stream only an export to which no `--column` applies. Any other table belongs in the
+        // mapping, so that the user can correct it and the flags are saved.
 && (!options.writes_mapping || (has_export_headings(headings) && stated.iter().all(Option::is_none))) && stated.iter().flatten().all(|it| *it == "ignore" || is_api_field(it, headings));
     if !can_stream {
         return Ok(None);
@@ -152,7 +155,8 @@ fn streamed_columns(
         .map_err(|reason| CliError::File(format!("{file}: {reason}")))
 }
 
-/// The headings are in `head[at]`.
+/// Parses each row below the headings, which are in `head[at]`, and passes it to `each`. A row with an address above
+/// the headings is reported as skipped.
 fn stream_rows(
     head: &[InputRow],
     at: usize,
@@ -172,7 +176,7 @@ fn stream_rows(
     }
     for row in head[at + 1..].iter().cloned().map(Ok).chain(rest) {
         let row = row?;
-        // Files that were joined repeat their headings.
+        // Skip a row that repeats the headings, as happens when several files were concatenated.
         if row.cells != head[at].cells && !each(row.line, columns.parse_row(&row, &options.tenant))
         {
             break;

@@ -38,7 +38,7 @@ pub(crate) struct ImportInputs {
     pub(crate) progress: Progress,
 }
 
-/// The rest of the files that are streamed.
+/// The unread rows of the streamed files, from each file's first claim on.
 pub(crate) struct StreamedFileQueue(VecDeque<StreamedFile>);
 
 /// A message from a reader thread.
@@ -47,15 +47,16 @@ enum ReaderMessage {
     End(Result<ScannedTables, CliError>),
 }
 
-/// A file that is streamed.
+/// A file whose rows are imported while a reader thread is still reading it.
 struct StreamedFile {
-    /// Its first claim, which identified it as a streamed file.
+    /// The file's first claim, which showed that the file is streamed. `None` once the claim has been taken.
     first_claim: Option<(SourceLine, ParsedRow)>,
     receiver: Receiver<ReaderMessage>,
 }
 
 impl ImportInputs {
-    /// Removes the tenant's own resource from the rows of Terraform states, and returns the fields of the newest.
+    /// Removes the `ipamd_tenant` resources of Terraform states from `leading_rows`, and returns the fields of the most
+    /// recently created tenant.
     pub(crate) fn take_tenant(&mut self) -> Option<Map<String, Value>> {
         let mut tenants = Vec::new();
         self.leading_rows.retain_mut(|(_, parsed)| {
@@ -80,7 +81,8 @@ impl ImportInputs {
         check_flags(import)?;
         let mut files = import.files.clone();
         if task == Task::Recover {
-            // Of two hosts with one name, the first keeps it. That must not depend on the order of the arguments.
+            // Sort the files. If two hosts have the same name, the first host keeps it, and that must not depend on the
+            // order of the arguments.
             files.sort();
             files.dedup();
         }
@@ -198,7 +200,8 @@ fn check_flags(import: &Import) -> Result<(), CliError> {
     ))
 }
 
-/// Reads an export to its end. The block of a row that cannot be read would stay free, so such a row stops the import.
+/// Reads a whole export in advance, and fails at the first row that cannot be read. An import without that row would
+/// leave the row's block free.
 async fn validate_export_file(path: PathBuf, options: &ReadOptions) -> Result<(), CliError> {
     let options = ReadOptions {
         columns: options.columns.clone(),
@@ -220,7 +223,7 @@ async fn validate_export_file(path: PathBuf, options: &ReadOptions) -> Result<()
         .map_err(|_| read_interrupted_error())?
 }
 
-/// The files with the other files of their logs, and a note for each that was added.
+/// Returns the `named` files plus all other files of any Kea lease log among them, and a note for each added file.
 fn with_sibling_lease_files(named: &[PathBuf]) -> (Vec<PathBuf>, Vec<String>) {
     let (mut files, mut notes) = (Vec::new(), Vec::new());
     for path in named {
@@ -285,7 +288,7 @@ fn resolve_source_system(
     }))
 }
 
-/// The host name on Linux. On other systems, `--node` is required.
+/// Reads this host's name from Linux's `/proc`. On other systems it fails, and the user must pass `--node`.
 fn read_local_host_name() -> Result<String, CliError> {
     match std::fs::read_to_string("/proc/sys/kernel/hostname") {
         Ok(name) => Ok(name.trim().to_owned()),

@@ -1,4 +1,5 @@
-//! Checks the documents of exact formats, and turns them into typed facts.
+//! Validates the rows of formats that need no mapping, such as exports and Terraform states, and turns them into typed
+//! facts.
 
 use api::Problem;
 use api::requests::{ClaimCreate, ClassCreate, Naming, PoolCreate};
@@ -57,7 +58,8 @@ fn pool_item(source: SourceLine, mut record: Record, tenant: &Name) -> Item {
         let mut networks: Vec<ResolvedCidr> = typed(&networks)?;
         PoolCreate::parse(document.to_string().as_bytes(), tenant)?;
         let mut pool: Box<PoolCreate> = typed(&document)?;
-        // Somebody may have changed the blocks in the file.
+        // Drop the resolved CIDRs that are not among the pool's blocks, because the user may have edited the blocks in
+        // the file.
         networks.retain(|one| stated_blocks(&pool).any(|it| it == one.cidr.0));
         pool.resolved_cidrs = networks;
         Ok(pool)
@@ -75,7 +77,8 @@ fn host_item(source: SourceLine, mut record: Record, tenant: &Name) -> Item {
         .remove("generation")
         .and_then(|it| it.as_u64().or_else(|| it.as_str()?.parse().ok()));
     let mut take_name = |field: &str| {
-        // An object is the scope of a class, which is a field of the claim.
+        // Leave a JSON object in place. It is not the name of a space but the scope of a class, which is a field of the
+        // claim.
         fields.get(field).filter(|value| !value.is_object())?;
         Name::new(fields.remove(field)?.as_str()?).ok()
     };
@@ -116,7 +119,8 @@ fn host_item(source: SourceLine, mut record: Record, tenant: &Name) -> Item {
     Item::Fact(Fact::new(origin, Subject::Host(Box::new(host))))
 }
 
-/// The claim. If a field is unknown or has the wrong type, only its name and place, with the error that a node would give.
+/// Deserializes a claim. If a field is unknown or has the wrong type, returns a claim with only its name, block and
+/// choice of pool, and the error that a node would give.
 fn typed_claim(mut document: Value, tenant: &Name) -> (ClaimCreate, Option<Fault>) {
     let problem = match typed(&document) {
         Ok(claim) => return (claim, None),
@@ -130,7 +134,8 @@ fn typed_claim(mut document: Value, tenant: &Name) -> (ClaimCreate, Option<Fault
         class: typed(&document["class"]).ok(),
         ..ClaimCreate::default()
     };
-    // The plan supplies the pool, so its absence is no error.
+    // Insert a placeholder pool, so that validation does not report a missing pool. The import's plan supplies the real
+    // pool later.
     if ["pool", "poolSelector", "class"]
         .iter()
         .all(|it| document[it].is_null())
@@ -148,7 +153,8 @@ fn typed_claim(mut document: Value, tenant: &Name) -> (ClaimCreate, Option<Fault
     )
 }
 
-/// Takes the fields in which an export describes itself.
+/// Builds a row's `Origin`, and removes the fields that describe the export itself (its tenant and stamp) from the
+/// record.
 fn take_origin(source: SourceLine, record: &mut Record) -> Origin {
     let fields = &mut record.fields;
     let tenant = fields.remove(EXPORTED_FROM).and_then(|it| typed(&it).ok());
@@ -177,7 +183,7 @@ fn take_origin(source: SourceLine, record: &mut Record) -> Origin {
     }
 }
 
-/// An object, or the cell `cluster=…;revision=…;time=…`.
+/// Parses an export's stamp from a JSON object, or from a CSV cell of the form `cluster=…;revision=…;time=…`.
 fn parse_stamp(written: &Value) -> Option<ExportStamp> {
     let Some(cell) = written.as_str() else {
         return typed(written).ok();

@@ -1,4 +1,5 @@
-//! Reads files. Exact formats yield facts, and all others grids.
+//! Reads the files of an import. Exports, Terraform states and servers' files yield facts, and all other files yield
+//! grids of cells.
 
 mod csv_file;
 pub(crate) mod files;

@@ -20,12 +20,13 @@ use crate::text::columns::{parse_integer_cell, parse_labels_cell, parse_list_cel
 use crate::text::formula_escape::unescape_formula;
 use crate::text::words::normalize_heading;
 
-/// Whether an object has a key that only ipamd's own documents have, or none that they lack.
+/// Whether a JSON object is in ipamd's own format: it has a key that only ipamd's documents have, or all of its keys
+/// are ipamd's.
 pub(crate) fn is_native_object(object: &Map<String, Value>) -> bool {
     let has = |key: &str| object.get(key).is_some_and(|value| !value.is_null());
     let kind = object.get("kind").and_then(Value::as_str);
     let known = native_only_fields();
-    // Google Cloud's kinds are like `compute#subnetwork`.
+    // A `kind` marks an object as ipamd's, unless it contains `#` like Google Cloud's `compute#subnetwork`.
     kind.is_some_and(|kind| !kind.contains('#'))
         || ["poolSelector", "cidrs", "claim"].into_iter().any(has)
         || object.get("status").is_some_and(|status| {
@@ -44,16 +45,20 @@ pub(crate) fn is_native_object(object: &Map<String, Value>) -> bool {
 /// What the columns of a table with ipamd's own headings mean.
 #[derive(Debug)]
 pub(crate) struct NativeColumns {
-    /// The field of the API that each column sets.
+    /// For each column, the API field that it sets. `None` if the column is ignored.
     pub(crate) fields: Vec<Option<String>>,
 
     pub(crate) is_pool_table: bool,
-    /// In an export, a single label may look like two.
+    /// Whether the table is an export. A label value such as `web tier=front` is then accepted, instead of being
+    /// refused as two labels without a separator.
     is_export: bool,
 }
 
 impl NativeColumns {
+    /// Creates the description of a table from its headings and the API field of each column.
+    ///
     /// # Errors
+    ///
     /// Two columns set the same field.
     pub(crate) fn new(headings: &[String], fields: Vec<Option<String>>) -> Result<Self, String> {
         let mut seen = BTreeSet::new();
@@ -67,7 +72,7 @@ impl NativeColumns {
         })
     }
 
-    /// A message about the whole table.
+    /// Returns a note for the user if the table lists allocations, which lack labels, annotations and descriptions.
     pub(crate) fn table_note(&self) -> Option<&'static str> {
         let mut fields = self.fields.iter().flatten();
         (!self.is_pool_table && fields.any(|field| field == "claim"))
@@ -78,7 +83,8 @@ impl NativeColumns {
         match parse_row_fields(&self.fields, row, self.is_export) {
             Err(wrong) => self.unreadable_row(row, wrong),
             Ok(mut fields) if self.is_pool_table => {
-                // The cluster recognizes an older export by `resolvedCidrs`, which that of 0.2.0 lacks.
+                // For an export from 0.2.0, derive the newer fields from the pool's text here. The cluster would not do
+                // so, because it recognizes an older export by `resolvedCidrs`, which 0.2.0 did not write.
                 if self.is_export
                     && !fields.contains_key("resolvedCidrs")
                     && !fields.contains_key("formerAddresses")
@@ -94,7 +100,8 @@ impl NativeColumns {
         }
     }
 
-    /// A row that is refused, with its block if that can be read.
+    /// Builds the result for a row that cannot be parsed. If the row's block is readable, the result is a claim that is
+    /// marked `unreadable`, so that the block is still known to be in use.
     fn unreadable_row(&self, row: &InputRow, reason: String) -> ParsedRow {
         let mut fields = Map::new();
         for (field, cell) in self
@@ -123,7 +130,8 @@ impl NativeColumns {
         }))
     }
 
-    /// A row of the console's list of a pool's blocks.
+    /// Parses a row of the web console's list of a pool's blocks, whose column `state` stands for a purpose and a
+    /// phase.
     fn parse_console_row(&self, mut fields: Map<String, Value>, tenant: &Name) -> ParsedRow {
         let state = fields.remove(STATE_COLUMN).unwrap_or_default();
         let has_deadlines = self
@@ -152,13 +160,14 @@ impl NativeColumns {
     }
 }
 
-/// The fields of a row.
+/// Converts the cells of a row into a JSON object of API fields. Empty cells are left out.
 fn parse_row_fields(
     fields: &[Option<String>],
     row: &InputRow,
     is_export: bool,
 ) -> Result<Map<String, Value>, String> {
-    // A trailing comma adds a cell, and some programs write it only in some rows.
+    // Require cells only up to the last column that sets a field. A trailing comma adds an empty cell, and some
+    // programs write it only in some rows.
     let named = fields
         .iter()
         .rposition(Option::is_some)
@@ -209,7 +218,7 @@ fn parse_row_fields(
                         "has {value}: separate several with ;, or write a JSON object"
                     )));
                 }
-                // Separate label columns may already have added labels.
+                // Keep the labels that separate `label:KEY` columns have already added.
                 if let Some(Value::Object(before)) = found.remove(field) {
                     all.extend(before);
                 }
@@ -222,7 +231,7 @@ fn parse_row_fields(
                 match cell.to_lowercase().as_str() {
                     "true" => true.into(),
                     "false" => false.into(),
-                    // Field validation reports any other value.
+                    // Pass any other text on unchanged, so that field validation reports it.
                     _ => cell.into(),
                 }
             }
@@ -267,7 +276,7 @@ fn parse_single_block(cell: &str) -> Result<String, String> {
         .transpose()?
         .as_deref()
     {
-        // Field validation reports a value that is not a block.
+        // The cell is not a range. Pass it on unchanged, and field validation reports it if it is not a block.
         None => Ok(cell.to_owned()),
         Some([block]) => Ok(block.to_string()),
         Some(blocks) => Err(format!(
@@ -337,7 +346,8 @@ fn parse_pool_row(mut fields: Map<String, Value>) -> ParsedRow {
     ParsedRow::Pool(fields.into())
 }
 
-/// Reads the text of a pool's column `vlan`. As in a sheet, a name such as `Servers (8)` or `Lab` becomes the label.
+/// Converts the text of a pool's column `vlan` into the API field. As in a spreadsheet, a name such as `Servers (8)` or
+/// `Lab` becomes the label `vlan`.
 fn parse_vlan_cell(fields: &mut Map<String, Value>) {
     let Some(Value::String(cell)) = fields.remove(vlan::KEY) else {
         return;
@@ -347,7 +357,8 @@ fn parse_vlan_cell(fields: &mut Map<String, Value>) {
         .iter()
         .filter_map(|it| fields.get(*it)?[vlan::KEY].as_str());
     let (keys, id): (Vec<&str>, _) = (keys.collect(), vlan::id_in_text(&text));
-    // The console of 0.5.0 repeats the label or the parameter, which may be no ID, or contradict each other.
+    // The web console of 0.5.0 fills this column with a copy of the label or parameter `vlan`. Ignore such a copy if it
+    // is not a VLAN ID, or if the label and the parameter disagree.
     if keys.contains(&cell.as_str())
         && (id.is_none() || keys.iter().any(|it| vlan::id_in_text(it) != id))
     {
@@ -359,7 +370,7 @@ fn parse_vlan_cell(fields: &mut Map<String, Value>) {
             fields.entry("labels").or_insert(Value::Null)[vlan::KEY] = text.into();
             id.map(Value::from)
         }
-        // Field validation reports a text.
+        // Use the VLAN ID in the text. If there is none, pass the text on, so that field validation reports it.
         Err(_) => Some(id.map_or(Value::from(text), Value::from)),
     };
     fields.extend(value.map(|it| (vlan::KEY.to_owned(), it)));

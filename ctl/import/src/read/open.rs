@@ -32,7 +32,8 @@ use crate::scanner::ScannedAddresses;
 pub(crate) const FROM_TEXT_HINT: &str =
     "hint: if it is not a table, --from text reads its addresses";
 
-/// The cells of a file, and what the scanner has found in it.
+/// The result of reading one file: its cells, the addresses that the scanner found in it, and the facts of a DNS or
+/// DHCP server's file.
 #[derive(Debug, Default)]
 pub(crate) struct ScannedTables {
     pub(crate) cells: FileCells,
@@ -83,7 +84,7 @@ pub(crate) fn read_import_file(
             kind.read(path, &text, &options.origins, &mut grids),
             options.text,
         ) {
-            // `--from text` creates no pools.
+            // `--from text` creates no pools, so discard facts with subnets, and read the file as free text below.
             (Ok(facts), FreeTextMode::Always) if !facts.subnets.is_empty() => {}
             (Ok(facts), _) => {
                 return Ok(ScannedTables {
@@ -127,7 +128,8 @@ pub(crate) fn take_dnsmasq_files(
     options: &ReadOptions,
 ) -> Result<ServerFacts, CliError> {
     let (mut paths, mut has_typical_file) = (Vec::new(), false);
-    // A pipe can be read only once. The reader of a file that cannot be opened reports that later.
+    // Inspect only regular files, because a pipe can be read only once. Ignore an error here: the file's own reader
+    // reports it later.
     for path in files
         .iter()
         .filter(|it| it.is_file() && !options.maps_rows_of(it))
@@ -165,13 +167,14 @@ pub(crate) fn take_dnsmasq_files(
                 options,
             ))
         }
-        // Each file is then read by itself, and the faulty one as any text.
+        // For `compare`, ignore the error. Each file is then read separately, and the faulty file as free text.
         Err(_) if options.text == FreeTextMode::Fallback => Ok(ServerFacts::default()),
         Err(reason) => Err(CliError::File(readable(&reason))),
     }
 }
 
-/// Converts the byte text of a server's file from the encoding that `--encoding` names to UTF-8.
+/// Converts a server's file from the encoding that `--encoding` names to UTF-8. Both the input and the result are byte
+/// text, with one `char` per byte.
 fn in_stated_encoding<'a>(text: &'a str, options: &ReadOptions) -> Cow<'a, str> {
     let decode = |it: &'static Encoding| from_bytes(it.decode(&to_bytes(text)).0.as_bytes()).into();
     options.encoding.map_or(text.into(), decode)
@@ -200,7 +203,7 @@ fn complete_server_facts(
     facts
 }
 
-/// Reads a text, and scans it unless its rows are streamed.
+/// Reads the tables of a text file. Unless the file's rows are streamed, it also scans the raw text for addresses.
 fn read_tables_and_scan_addresses(
     path: &Path,
     source: impl Read,
@@ -275,7 +278,7 @@ fn read_free_text(
     })
 }
 
-/// Reads the sheets of a workbook that have addresses.
+/// Reads the chosen sheets of a workbook, and scans their cells for addresses.
 fn read_workbook_sheets(
     path: &Path,
     mut book: Workbook,
@@ -307,7 +310,8 @@ fn read_workbook_sheets(
             is_in_workbook: true,
             ..Sheet::new(&file, &title)
         };
-        // No delimiter can have moved a cell here, so a cell without a heading is in a column of its own.
+        // Pad all rows to the same width. In a workbook, no stray delimiter can have shifted a cell, so a cell without
+        // a heading is in a column of its own.
         let width = rows.iter().map(|row| row.cells.len()).max();
         for mut row in rows {
             row.cells.resize(width.unwrap_or_default(), String::new());
@@ -340,7 +344,8 @@ fn read_workbook_sheets(
     })
 }
 
-/// The sheets that `--sheet` or the mapping names; all if there is neither.
+/// Returns the names of the sheets to read: those that `--sheet` or the mapping names, or all sheets if neither is
+/// given.
 fn choose_sheets(
     path: &Path,
     names: Vec<String>,

@@ -1,4 +1,4 @@
-//! The flags of a command, as its readers need them.
+//! The command-line flags that the file readers need.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use crate::grid::ImportTable;
 use crate::mapping::TableMapping;
 use crate::text::words::normalize_heading;
 
-/// The advice for a sheet that stops without a mapping.
+/// The advice for a sheet that cannot be imported without a mapping.
 pub(crate) const WRITE_MAPPING_HINT: &str = "hint: 'ipamctl import --write-mapping FILE' saves the guessed layout; edit that file, and pass it with --mapping";
 
 /// The options for reading files.
@@ -26,17 +26,17 @@ pub(crate) struct ReadOptions {
     pub(crate) text: FreeTextMode,
     /// The tenant of the imported claims.
     pub(crate) tenant: Name,
-    /// The headings of `--column`, with their fields.
+    /// The `--column` flags, each as a heading and the field that its column sets.
     pub(crate) columns: Vec<(String, String)>,
     /// The headings of the streamed tables, to which `--column` may refer.
     pub(crate) streamed_headings: Mutex<Vec<ImportTable>>,
-    /// The tables of `--mapping`, by their file.
+    /// The tables that the `--mapping` file describes, grouped by input file. `None` without that flag.
     pub(crate) mapping: Option<BTreeMap<PathBuf, Vec<TableMapping>>>,
     pub(crate) writes_mapping: bool,
-    /// The sheets that the mapping does not name are searched for addresses.
+    /// Whether the sheets that the mapping does not name are also searched for addresses.
     pub(crate) checks_all_sheets: bool,
     pub(crate) encoding: Option<&'static Encoding>,
-    /// The sheets of `--sheet`; all if there are none.
+    /// The sheets that `--sheet` names. If the list is empty, all sheets are read.
     pub(crate) sheets: Vec<String>,
     pub(crate) origins: Vec<ZoneOrigin>,
     /// Counts the bytes that were read.
@@ -44,7 +44,7 @@ pub(crate) struct ReadOptions {
 }
 
 impl ReadOptions {
-    /// Those of an import without flags.
+    /// Returns the options of an import without any flags.
     pub(crate) fn new(tenant: Name) -> Self {
         Self {
             from: None,
@@ -74,7 +74,8 @@ impl ReadOptions {
         self.mapping_of(path).iter().any(|it| !it.is_of_list())
     }
 
-    /// Fails for a sheet whose layout is unknown, unless a mapping is to be written first.
+    /// Handles a sheet whose layout is unknown. Normally it fails with `reason` and a hint. With `--write-mapping` it
+    /// returns `reason`, so that the mapping is written before the import stops.
     pub(super) fn postpone(&self, reason: String) -> Result<String, CliError> {
         if self.writes_mapping {
             Ok(reason)
@@ -83,7 +84,8 @@ impl ReadOptions {
         }
     }
 
-    /// Whether `--column` refers to a position. Then a file is a table, and each delimiter counts.
+    /// Whether a `--column` flag names a column by its position, as in `column 3`. A text file is then read as a table,
+    /// and runs of tabs are not merged.
     pub(super) fn numbers_columns(&self) -> bool {
         let mut headings = self.columns.iter().map(|(it, _)| normalize_heading(it));
         headings.any(|it| {
@@ -93,16 +95,16 @@ impl ReadOptions {
     }
 }
 
-/// When a file is read as any text, instead of as a table.
+/// When a file is read as free text instead of as a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FreeTextMode {
     Never,
-    /// If it cannot be read as a table.
+    /// Read a file as free text only if it cannot be read as a table.
     Fallback,
     Always,
 }
 
-/// Takes a row, and returns whether more are wanted.
+/// A callback that receives a line number and the parsed row, and returns whether it wants more rows.
 pub(crate) type RowSink<'a> = &'a mut dyn FnMut(u64, ParsedRow) -> bool;
 
 pub(crate) fn has_extension(path: &Path, endings: &[&str]) -> bool {

@@ -11,13 +11,14 @@ use crate::facts::origin::TerraformResource;
 use crate::text::columns::SERVER_ASSIGNED_COLUMNS;
 use crate::text::sanitize_names::{self, OTHER_TENANT_LABEL, OTHER_TENANT_NAME_PREFIX};
 
-/// Printed once per file.
+/// The note that is printed once for each file that lists allocations instead of claims.
 pub(crate) const ALLOCATIONS_LACK_METADATA_NOTE: &str = "a list of allocations has no labels, annotations and descriptions; an export of claims has them";
 
 /// The result of parsing one row.
 #[derive(Debug, PartialEq)]
 pub(crate) enum ParsedRow {
-    /// Fields of a claim with its `cidr`; the name and the pool may be absent. `space` is where its pool is.
+    /// The fields of a claim, including its `cidr`. The name and the pool may be absent. The field `space` names the
+    /// space of the claim's pool.
     Claim(Box<Record>),
     /// Fields of a pool.
     Pool(Box<Record>),
@@ -25,26 +26,26 @@ pub(crate) enum ParsedRow {
     Class(Map<String, Value>),
     /// Fields of the tenant, from a Terraform state.
     Tenant(Box<Record>),
-    /// A slice of `KubeSlice`, which becomes several rows.
+    /// A `SliceIpam` object of `KubeSlice`, which has a row for each of its subnets.
     Slice(Box<Slice>),
-    /// The row is intentionally not imported.
+    /// The row is intentionally not imported, for the given reason.
     Skipped(String),
-    /// The object is skipped because it is of another kind.
+    /// The object is skipped because `--from` does not import its Kubernetes kind. The text is the reason to report.
     OfOtherKind(String),
-    /// The row is invalid.
+    /// The row is invalid, for the given reason.
     Invalid(String),
     /// Not a row, but a note about the file.
     Remark(String),
 }
 
-/// The unchecked fields of a document, and what its reader knows besides.
+/// The unvalidated API fields of a claim, pool or tenant, and what the file's reader knows about their origin.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Record {
     pub(crate) fields: Map<String, Value>,
-    /// Counts unless the fields name a space.
+    /// The space in which to find the claim's pool. A space in `fields` takes precedence.
     pub(crate) space: SpaceHint,
     pub(crate) former_name: String,
-    /// Why the other fields cannot be read.
+    /// Why the row cannot be read in full. `None` if it was read without an error.
     pub(crate) unreadable: Option<String>,
     pub(crate) is_of_other_tenant: bool,
     pub(crate) is_allocation: bool,
@@ -60,24 +61,25 @@ impl From<Map<String, Value>> for Box<Record> {
     }
 }
 
-/// What a `SliceIpam` states.
+/// The contents of a `SliceIpam` object of `KubeSlice`.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Slice {
-    /// Empty if it has none.
+    /// The Kubernetes namespace of the `SliceIpam`, or empty if it has none.
     pub(crate) namespace: String,
     pub(crate) name: String,
     pub(crate) range: Option<Prefix>,
     pub(crate) subnet_size: Option<u64>,
-    /// One for each subnet.
+    /// One row for each subnet of the slice.
     pub(crate) rows: Vec<ParsedRow>,
 }
 
-/// Converts an exported claim or allocation to a request. Of allocations, only claims that hold their block are imported, including
-/// reservations made by claims.
+/// Converts an exported claim or allocation to a request. An allocation is imported only if a claim holds its block,
+/// which includes claims with the purpose `Reservation`.
 pub(crate) fn parse_claim_row(mut fields: Map<String, Value>, own_tenant: &Name) -> ParsedRow {
     let word = |field: &str| fields.get(field).and_then(Value::as_str);
     let is_named = word("name").or(word("claim")).is_some();
-    // Field validation reports an invalid purpose.
+    // Skip child pools and a pool's own reservations, which no claim holds. An invalid purpose passes, so that field
+    // validation reports it.
     let held_as = word("purpose").filter(|purpose| match *purpose {
         "Child" => true,
         "Reservation" => !is_named,
@@ -87,7 +89,7 @@ pub(crate) fn parse_claim_row(mut fields: Map<String, Value>, own_tenant: &Name)
         return ParsedRow::Skipped(format!("its purpose is {purpose}"));
     }
     if let Some(tenant) = word("tenant").filter(|tenant| *tenant != own_tenant.as_str()) {
-        // A list of allocations includes those of other tenants.
+        // A list of allocations includes the blocks of other tenants, so skip such a row instead of refusing it.
         if word("claim").is_some() || word("purpose").is_some() {
             return ParsedRow::Skipped(format!("it is held by tenant {tenant}"));
         }
@@ -114,11 +116,12 @@ pub(crate) fn parse_claim_row(mut fields: Map<String, Value>, own_tenant: &Name)
     if !is_export && word("phase").is_some_and(|phase| phase.eq_ignore_ascii_case("Released")) {
         return ParsedRow::Skipped("it was released".to_owned());
     }
-    // A claim has its lease duration, or uses the pool's. An allocation has only its expiry time.
+    // An allocation states only when its claim lease expires, so convert the remaining time to `ttlSeconds`. A claim
+    // needs no conversion: it has its own lease duration, or uses the pool's.
     if let Some(text) = word("expiresAt").filter(|_| fields.contains_key("claim")) {
         let expires: api::scalar::Time = match text.parse() {
             Ok(expires) => expires,
-            // Ignoring the expiry time would make the lease permanent.
+            // Refuse the row, because ignoring an invalid expiry time would make the claim permanent.
             Err(allowed) => {
                 return ParsedRow::Invalid(format!("expiresAt is {text:?}; allowed: {allowed}"));
             }
@@ -131,7 +134,7 @@ pub(crate) fn parse_claim_row(mut fields: Map<String, Value>, own_tenant: &Name)
     }
     let is_of_other_tenant = is_of_other_tenant(&fields);
     let is_allocation = fields.contains_key("claim");
-    // The generation dates the fact.
+    // Remove the fields that the server assigns, except `generation`, which tells later stages how recent the row is.
     for ignored in SERVER_ASSIGNED_COLUMNS
         .iter()
         .filter(|field| **field != "generation")
@@ -150,7 +153,8 @@ pub(crate) fn parse_claim_row(mut fields: Map<String, Value>, own_tenant: &Name)
     }
     match fields.get("cidr") {
         Some(Value::String(cidr)) => {
-            // Field validation reports a value that is not a block, as it was written.
+            // Normalize a valid block. Outside an export, leave an invalid value as it was written, so that field
+            // validation reports it.
             if let Ok(block) = block(cidr.trim()) {
                 fields.insert("cidr".to_owned(), block.to_string().into());
             } else if is_export {
@@ -171,7 +175,7 @@ pub(crate) fn parse_claim_row(mut fields: Map<String, Value>, own_tenant: &Name)
     }))
 }
 
-/// The field `exported` of a claim, from the phase and the deadline in its row.
+/// Builds a claim's field `exported` from the phase and the deadline in the claim's row.
 fn parse_exported_status(fields: &Map<String, Value>) -> Result<Value, String> {
     let word = |field: &str| fields.get(field).and_then(Value::as_str);
     let stated = word("phase").unwrap_or_default();
@@ -186,7 +190,7 @@ fn parse_exported_status(fields: &Map<String, Value>) -> Result<Value, String> {
         "expiresAt"
     };
     match word(field).map(|text| (text, text.parse::<api::scalar::Time>())) {
-        // A lease with a length starts again, so its old end does not matter.
+        // Ignore an invalid expiry time if the claim has `ttlSeconds`, because its lease then starts again.
         Some((_, Err(_))) if phase != "Released" && fields.contains_key("ttlSeconds") => {
             Ok(json!({ "phase": phase }))
         }
@@ -195,8 +199,8 @@ fn parse_exported_status(fields: &Map<String, Value>) -> Result<Value, String> {
     }
 }
 
-/// Whether a row of an export stands for another tenant's block. Any claim can have such a name and label, but then its row has
-/// `allocatedAt`.
+/// Whether a row of an export is a placeholder for another tenant's block. A real claim could have the same name prefix
+/// and label, but its row would also have `allocatedAt`.
 fn is_of_other_tenant(row: &Map<String, Value>) -> bool {
     let field = |name: &str| row.get(name).unwrap_or(&Value::Null);
     field("allocatedAt").is_null()

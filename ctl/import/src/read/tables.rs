@@ -1,4 +1,4 @@
-//! Gives the sheets and lists of all files their mapping, stated or guessed, and applies it.
+//! Applies a mapping to the sheets and lists of all input files. The mapping is the user's, or else is guessed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -17,12 +17,13 @@ use crate::mapping::cut::{MappedTable, MappedTables};
 use crate::mapping::parse::parse_mapping;
 use crate::mapping::sheet::Sheet;
 
-/// A sheet, with the tables that were found in it unless the user has mapped its file.
+/// A sheet and the tables that were detected in it. No tables are detected if the user's mapping covers the sheet's
+/// file.
 #[derive(Debug)]
 pub(crate) struct ReadSheet {
     pub(crate) sheet: Sheet,
     pub(crate) found: Vec<FoundTable>,
-    /// Why it cannot be imported without a mapping.
+    /// Why the sheet cannot be imported without a mapping. `None` if it can.
     pub(crate) stop: Option<String>,
 }
 
@@ -30,7 +31,7 @@ pub(crate) struct ReadSheet {
 #[derive(Debug, Default)]
 pub(crate) struct FileCells {
     pub(crate) sheets: Vec<ReadSheet>,
-    /// Tables whose headings are the keys of JSON, or given by their format.
+    /// The tables whose headings need no search, because they are JSON keys or are fixed by the file's format.
     pub(crate) lists: Vec<ImportTable>,
 }
 
@@ -174,7 +175,7 @@ fn map_as_stated(
         mapped.add_list(list, own)?;
     }
     let file = text::named(path);
-    // These state only a pool.
+    // A mapped table without columns only declares a pool, so give it an empty grid.
     for mapping in stated.extract_if(.., |it| it.columns.is_empty()) {
         mapped.tables.push(MappedTable {
             grid: ImportTable::new(&file.as_str().into(), TableSource::Sheet, &[""]),
@@ -218,7 +219,8 @@ fn map_by_guess(
             "the mapping has no table of {file}. Write one mapping for all files, with 'ipamctl import --write-mapping'"
         )));
     }
-    // The files of a lease log come and go, so a mapping names them only to keep a flag.
+    // Leave files of a fixed format out of the written mapping, unless a `--column` flag for them must be saved. The
+    // files of a lease log come and go, so a mapping that named them would soon be outdated.
     let is_listed = |mappings: &[TableMapping]| {
         !is_exact
             || mappings
@@ -259,7 +261,7 @@ pub(crate) fn is_same_sheet(one: Option<&str>, other: Option<&str>) -> bool {
     one.map(plain) == other.map(plain)
 }
 
-/// The path of a nested list in its file.
+/// The JSON path of a nested list within its file. `None` for the file's top-level list.
 fn list_name(path: &Path, list: &ImportTable) -> Option<String> {
     Some(
         list.file

@@ -14,7 +14,7 @@ use serde_json::{Map, Value, json};
 use super::parsed_row::{ParsedRow, Record};
 use crate::facts::origin::TerraformResource;
 
-/// The fields whose keys are the user's own.
+/// The fields that are maps with user-defined keys, which must not be converted to camel case.
 const MAP_FIELDS: [&str; 7] = [
     "labels",
     "annotations",
@@ -25,7 +25,8 @@ const MAP_FIELDS: [&str; 7] = [
     "excludeReasons",
 ];
 
-/// The rows of a state. `None` for any other document, and for a state without resources of ipamd.
+/// Converts a Terraform state into one row per ipamd resource. Returns `None` for any other document, and for a state
+/// without ipamd resources.
 pub(crate) fn parse_terraform_state(document: &Value, tenant: &Name) -> Option<Vec<ParsedRow>> {
     let refuse = |what: &str| {
         let reason = format!("it is {what}; 'tofu state pull' prints the state");
@@ -40,7 +41,7 @@ pub(crate) fn parse_terraform_state(document: &Value, tenant: &Name) -> Option<V
     }
     let module = document.pointer("/values/root_module").unwrap_or(document);
     let mut resources = managed_resources(module);
-    // The rows before the first claim are read in advance.
+    // Put the claims last, because the import reads only the rows before the first claim in advance.
     resources.sort_by_key(|(kind, _)| *kind == "claim");
     let rows = resources.into_iter().map(|(kind, attributes)| {
         let mut resource = to_api_value("", attributes);
@@ -52,13 +53,15 @@ pub(crate) fn parse_terraform_state(document: &Value, tenant: &Name) -> Option<V
     Some(rows.collect::<Vec<_>>()).filter(|rows| !rows.is_empty())
 }
 
-/// The kind and the attributes of each instance in a module and in its descendants.
+/// Lists the instances of ipamd resources in a Terraform module and its descendants, each as its kind (such as `claim`)
+/// and its attributes.
 fn managed_resources(module: &Value) -> Vec<(&str, &Value)> {
     let mut found = Vec::new();
     for resource in items(&module["resources"]).filter(|it| it["mode"] != "data") {
         let kind = resource["type"].as_str();
         if let Some(kind) = kind.and_then(|it| it.strip_prefix("ipamd_")) {
-            // A deposed instance may have the same claim as the one that has taken it over.
+            // List current instances before deposed instances, because a deposed instance may have the same claim as
+            // its replacement.
             let (current, deposed): (Vec<_>, Vec<_>) =
                 items(&resource["instances"]).partition(|it| it["deposed"].is_null());
             let instances = current
@@ -133,7 +136,7 @@ fn claim_fields(resource: &Value, tenant: &Name) -> Map<String, Value> {
 fn pool_fields(resource: &Value, tenant: &Name) -> Map<String, Value> {
     let mut fields = request_fields(PoolCreate::FIELDS, resource, tenant);
     fields.retain(|field, value| !field.starts_with("vlan") || *value != "");
-    // The attribute has the configured text, such as `next`.
+    // The attribute `vlan` has the configured text, such as `next`, so prefer the assigned ID in `vlanId`.
     if let Some(vlan) = fields.get_mut("vlan") {
         if let Some(id) = resource.get("vlanId") {
             vlan.clone_from(id);
@@ -171,7 +174,8 @@ fn pool_fields(resource: &Value, tenant: &Name) -> Map<String, Value> {
     fields
 }
 
-/// The name, the marker, and the attributes that are fields of the request.
+/// Builds the fields of a create request from a Terraform resource: the name, the attributes that are in `known`, and
+/// the marker annotation.
 fn request_fields(known: Fields, resource: &Value, tenant: &Name) -> Map<String, Value> {
     let mut fields = Map::new();
     for field in known.names().chain(["name".to_owned()]) {
@@ -181,7 +185,8 @@ fn request_fields(known: Fields, resource: &Value, tenant: &Name) -> Map<String,
         }
         fields.extend((!value.is_null()).then_some((field, value)));
     }
-    // An imported resource has no marker. It knows its object by a generation or a time, which a recovery changes.
+    // A resource from `terraform import` has no marker, so derive a marker for it. Such a resource recognizes its
+    // object by a generation or a creation time, which a recovery changes.
     let marker = match (&resource["marker"], &resource["createdAt"]) {
         (Value::String(marker), _) => marker.clone(),
         (_, Value::String(time)) => format!("imported-{time}"),
@@ -197,14 +202,16 @@ fn request_fields(known: Fields, resource: &Value, tenant: &Name) -> Map<String,
     fields
 }
 
-/// Field validation reports a field that is not an object.
+/// Sets `key` in the object `fields[field]`, creating the object if needed. A field that is not an object is left for
+/// field validation to report.
 fn insert_key(fields: &mut Map<String, Value>, field: &str, key: &str, value: Value) {
     if let Value::Object(all) = fields.entry(field).or_insert_with(|| json!({})) {
         all.insert(key.to_owned(), value);
     }
 }
 
-/// The value of a field with the API's spelling of keys and pools, and without nulls.
+/// Converts the value of a Terraform attribute to the API's form: keys become camel case, a pool `TENANT/NAME` becomes
+/// an object, and nulls are dropped.
 fn to_api_value(field: &str, value: &Value) -> Value {
     match value {
         Value::String(text) if ["pool", "parent"].contains(&field) => match text.split_once('/') {

@@ -28,10 +28,10 @@ use super::{formats, native_format};
 use crate::mapping::sheet::Sheet;
 use crate::text::columns::{EXPORT_STAMP, EXPORTED_FROM};
 
-/// Bytes that are read at once, and from which the format is recognized.
+/// The size of the read buffer, and the number of leading bytes from which a file's format is recognized.
 pub(crate) const BUFFER_BYTES: usize = 1 << 16;
 
-/// The first bytes of a source, and the whole source again.
+/// Reads the first `count` bytes of a source. Returns those bytes, and a reader of the whole source from its start.
 pub(crate) fn peek_first_bytes(
     mut source: impl Read,
     count: usize,
@@ -41,7 +41,8 @@ pub(crate) fn peek_first_bytes(
     Ok((head.clone(), Cursor::new(head).chain(source)))
 }
 
-/// Reads a text file. One without rows gets a remark, since that is seldom intended.
+/// Reads a text file in the format that its beginning shows. A file without rows gets a remark, because that is seldom
+/// intended.
 pub(crate) fn read_text_file(
     path: &Path,
     source: impl Read,
@@ -153,7 +154,7 @@ fn read_by_format(
             source.read_to_string(&mut text).map_err(wrong)?;
             let found = documents::of_text(&text)
                 .map_err(|error| CliError::File(format!("{name} {error}")))?;
-            // The YAML reader does not report where a document begins.
+            // Pass 0 as the line number, because the YAML reader does not report where a document begins.
             found.into_iter().all(|found| take(0, found.value));
         }
         objects.check_size_limits().map_err(wrong)?;
@@ -172,7 +173,8 @@ fn read_by_format(
     }
 }
 
-/// Keys that identify a YAML document. A title above a table may have a colon, too.
+/// The keys that identify a file as YAML if they begin its first line. A colon alone is not enough, because a title
+/// above a table may have a colon too.
 const YAML_FIRST_KEYS: &[&str] = &[
     "apiVersion",
     "kind",
@@ -184,7 +186,7 @@ const YAML_FIRST_KEYS: &[&str] = &[
     "pool",
 ];
 
-/// A file of YAML, by its name or by how it begins.
+/// Whether a file is YAML, judged by its extension or else by its first line.
 fn is_yaml(path: &Path, head: &[u8]) -> bool {
     if has_extension(path, &["yaml", "yml"]) {
         return true;

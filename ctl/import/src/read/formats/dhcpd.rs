@@ -10,7 +10,7 @@ use api::scalar::Time;
 use super::{LEASE_HEADINGS, for_each_line, invalid_line_error, non_comment_lines};
 use crate::grid::{ImportTable, TableSource, check_row_limit};
 
-/// Statements that only this file has at the beginning of a line.
+/// Keywords that identify a dhcpd lease file when they begin a line.
 const DHCPD_LEASE_KEYWORDS: [&str; 5] = [
     "authoring-byte-order",
     "server-duid",
@@ -28,7 +28,7 @@ pub(crate) fn looks_like_dhcpd_leases(head: &str) -> bool {
     head.contains("documented in the dhcpd.leases(5)") || non_comment_lines(head).any(is_of_leases)
 }
 
-/// A block that is not closed yet.
+/// A `{ … }` declaration of the lease file, such as `lease` or `host`, whose closing brace has not been read yet.
 #[derive(Debug, Default)]
 struct OpenLeaseDeclaration {
     line: u64,
@@ -38,7 +38,7 @@ struct OpenLeaseDeclaration {
     mac: String,
     state: String,
     expire: String,
-    /// The lease belongs to its client even after it has ended.
+    /// Whether the DHCP lease is marked `reserved`: it then belongs to its client even after it has ended.
     is_reserved: bool,
 }
 
@@ -47,7 +47,8 @@ pub(super) fn read_dhcpd_leases(
     source: &mut dyn BufRead,
 ) -> io::Result<Vec<ImportTable>> {
     let mut leases = ImportTable::new(file, TableSource::HostsOrLeases, &LEASE_HEADINGS);
-    // Hosts that were added through OMAPI. A later block of the same name replaces or deletes one.
+    // The `host` declarations that were added through OMAPI, by name. A later declaration of the same name replaces or
+    // deletes the host.
     let mut hosts = BTreeMap::new();
     let mut ignored = ImportTable::new(file, TableSource::Ignored, &[""]);
     let (mut open, mut words): (Vec<OpenLeaseDeclaration>, Vec<String>) = (Vec::new(), Vec::new());
@@ -120,7 +121,8 @@ impl OpenLeaseDeclaration {
             ["client-hostname", name] => name.clone_into(&mut self.name),
             ["hardware", _, mac] => mac.clone_into(&mut self.mac),
             ["fixed-address" | "fixed-address6", ref all @ ..] => self.address = all.join(" "),
-            // `backup` is free, for the failover peer to lease.
+            // Treat these states as `free`. An address in the state `backup` is unused, and the failover peer may lease
+            // it.
             ["binding", "state", "backup" | "reset"] => "free".clone_into(&mut self.state),
             ["binding", "state", state] => state.clone_into(&mut self.state),
             ["abandoned"] => "abandoned".clone_into(&mut self.state),
@@ -152,7 +154,7 @@ pub(crate) enum DhcpdToken {
     Punctuation(char),
 }
 
-/// The words and signs of a line. A string in quotes is one word, whatever it contains.
+/// Splits a line into words and the punctuation `{`, `}` and `;`. A quoted string is one word, whatever it contains.
 pub(crate) fn tokenize_line(line: &str) -> Vec<DhcpdToken> {
     let (mut tokens, mut word) = (Vec::new(), String::new());
     let mut characters = line.chars().chain([' ']);

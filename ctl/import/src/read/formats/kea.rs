@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 
 use ctl_core::input::text::DecodingReader;
 
-/// The endings of the files of one log, the oldest first.
+/// The file name suffixes of a Kea lease log, from the oldest file to the newest.
 const LEASE_FILE_SUFFIXES: [&str; 4] = [".2", ".1", ".completed", ""];
 
-/// The name that all files of one log share.
+/// The name of a Kea lease file without its suffix, such as `leases4.csv` for `leases4.csv.2`. All files of one lease
+/// log share it.
 pub(crate) fn lease_log_base_name(file: &str) -> &str {
     let base = LEASE_FILE_SUFFIXES
         .iter()
@@ -18,9 +19,10 @@ pub(crate) fn lease_log_base_name(file: &str) -> &str {
     base.unwrap_or(file)
 }
 
-/// All files of the log that `path` belongs to, the oldest first; none if it is no lease file of Kea.
+/// Lists all files of the Kea lease log that `path` belongs to, the oldest first. The list is empty if `path` is not a
+/// Kea lease file.
 pub(crate) fn list_lease_log_files(path: &Path) -> Vec<PathBuf> {
-    // Kea may have just created the newest file.
+    // Accept an empty file too, because Kea may have just created the newest file of the log.
     let is_empty = path.metadata().is_ok_and(|file| file.len() == 0);
     let Some(name) = path
         .to_str()
@@ -35,7 +37,7 @@ pub(crate) fn list_lease_log_files(path: &Path) -> Vec<PathBuf> {
 }
 
 fn is_kea_lease_file(path: &Path) -> bool {
-    // A pipe can be read only once.
+    // Inspect only regular files. A pipe can be read only once, so the import would miss the bytes read here.
     if !path.is_file() {
         return false;
     }

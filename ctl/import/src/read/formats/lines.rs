@@ -10,19 +10,19 @@ use crate::grid::{ImportTable, TableSource, check_row_limit};
 use crate::mapping::vocabulary::known_heading_meaning;
 use crate::text::address::is_mac;
 
-/// Lines of a dnsmasq file that are not leases.
+/// The first words of the lines in a dnsmasq lease file that are not leases.
 const NON_LEASE_LINE_KEYWORDS: [&str; 3] = ["duid", "vendorclass", "agent-info"];
 
 pub(super) fn looks_like_hosts_file(head: &str) -> bool {
     let is_host = |line: &str| {
         let first = line.split([' ', '\t', '%']).next().unwrap_or_default();
-        // `ip neigh` also begins each line with an address.
+        // Rule out the output of `ip neigh`, whose lines also begin with an address.
         first.parse::<Address>().is_ok()
             && !line.contains(" dev ")
             && !line.split_whitespace().any(is_mac)
             && !line.contains([',', ';', '|', '/', '"'])
     };
-    // A table with tabs may have its headings in a comment.
+    // Rule out a tab-separated table, which looks like a hosts file if its headings are in a comment.
     let first = head.trim_start().lines().next().unwrap_or_default();
     let is_table = first.split('\t').filter_map(known_heading_meaning).count() > 1
         && non_comment_lines(head).all(|line| line.contains('\t'));
@@ -73,7 +73,8 @@ pub(super) fn read_dnsmasq_leases(
             [] => {}
             [first, ..] if NON_LEASE_LINE_KEYWORDS.contains(&first) || first.starts_with('#') => {}
             [expiry, holder, address, name, ..] if expiry.parse::<u64>().is_ok() => {
-                // An IPv6 lease has its IAID in place of the hardware address. A lease that never ends has 0.
+                // Blank the fields that have no value: an IPv6 lease has its IAID in place of the MAC address, `*`
+                // means no name, and an expiry of 0 means never.
                 let mac = if address.contains(':') { "" } else { holder };
                 let name = if name == "*" { "" } else { name };
                 let expiry = if expiry == "0" { "" } else { expiry };

@@ -11,13 +11,15 @@ use std::sync::Arc;
 
 use crate::grid::{ImportTable, invalid_line_error};
 
-/// The headings of leases. `expire` is in seconds since 1970, and makes the table a log.
+/// The headings of the table that a lease file is converted to. `expire` is in seconds since 1970, and marks the table
+/// as a lease log.
 const LEASE_HEADINGS: [&str; 5] = ["address", "hostname", "hwaddr", "state", "expire"];
 
-/// Reads a file of one format.
+/// A function that converts a file of one format into tables. It takes the file's name and content.
 pub(crate) type FileFormatReader = fn(&Arc<str>, &mut dyn BufRead) -> io::Result<Vec<ImportTable>>;
 
-/// Chooses the adapter for a text file from its beginning; `None` for a table.
+/// Chooses the reader for a lease file or hosts file from the file's beginning. Returns `None` for any other text,
+/// which is read as a table.
 pub(crate) fn detect_file_format(head: &str) -> Option<FileFormatReader> {
     if dhcpd::looks_like_dhcpd_leases(head) {
         Some(dhcpd::read_dhcpd_leases)
@@ -30,7 +32,7 @@ pub(crate) fn detect_file_format(head: &str) -> Option<FileFormatReader> {
     }
 }
 
-/// Calls `each` with the number and the text of every line, whatever ends it.
+/// Calls `each` with the number and the text of every line. A line may end in LF, CRLF or CR.
 fn for_each_line(
     source: &mut dyn BufRead,
     mut each: impl FnMut(u64, &str) -> io::Result<()>,
@@ -45,7 +47,7 @@ fn for_each_line(
     Ok(())
 }
 
-/// The lines of a file's beginning, without comments and blank lines.
+/// The first 20 non-blank lines of `head`, with `#` comments removed.
 fn non_comment_lines(head: &str) -> impl Iterator<Item = &str> {
     let lines = head.split(['\n', '\r']);
     let lines = lines.map(|line| line.split('#').next().unwrap_or_default().trim());

@@ -15,40 +15,42 @@ use crate::mapping::vocabulary::guess_heading_meaning;
 use crate::text::address::{self, AddressItem};
 use crate::text::words::heading_has_any_word;
 
-/// Words in keys whose values are about other networks.
+/// Words that mark a JSON key as describing other networks, such as routes. An object or array under such a key is not
+/// imported.
 const OTHER_NETWORK_KEYWORDS: &str = "route routes rule rules peering peerings remote";
 
 /// The maximum number of columns in all tables of a file. Every row has a cell for each column of its table.
 const COLUMNS_MAX: usize = 2_000;
 
-/// The tables of a file so far.
+/// Collects the JSON objects of one file into tables, one table for each list of objects.
 #[derive(Debug)]
 pub(crate) struct JsonTableBuilder {
     file: Arc<str>,
-    /// Each with the path of its list.
+    /// The tables so far, each with the JSON path of the list that it was built from.
     tables: Vec<(String, ImportTable)>,
     ignored: ImportTable,
     rows: usize,
     columns: usize,
 }
 
-/// The objects that contain an object.
+/// What a nested JSON object inherits from the objects around it: their path, their addresses and a name.
 #[derive(Debug, Default)]
 struct JsonParentContext {
     path: String,
     items: Vec<AddressItem>,
-    /// The name of an object that has its addresses only in lists, such as a machine with interfaces.
+    /// The name of the enclosing object if that has its addresses only in lists, such as a machine with interfaces. It
+    /// prefixes the names of the nested objects.
     name: String,
 }
 
-/// The objects of a list, each with its key if the list is an object.
+/// The objects of a JSON list, each with its key. The key is empty if the list is an array.
 type KeyedJsonObjects<'a> = Vec<(&'a str, &'a Map<String, Value>)>;
 
-/// One object, flattened.
+/// A JSON object, flattened into the cells of one row, its nested lists of objects, and the values that are ignored.
 #[derive(Debug, Default)]
 struct FlattenedObject<'a> {
     cells: Vec<(String, String)>,
-    /// Each with its key, and its objects with their own keys if they have any.
+    /// The nested lists of objects, each with the key under which it was found.
     lists: Vec<(String, KeyedJsonObjects<'a>)>,
     ignored: Vec<String>,
 }
@@ -92,7 +94,7 @@ impl JsonTableBuilder {
     ) {
         let mut flat = FlattenedObject::default();
         flat.add_fields(object, "");
-        // Kea may write a dynamic range as a CIDR, which is no network of its own.
+        // Kea may write a dynamic range as a CIDR. Rewrite it as `FIRST - LAST`, so that it is not taken for a network.
         for (key, cell) in &mut flat.cells {
             if let (true, Ok(block)) = (key == "pool", cell.trim().parse::<Prefix>())
                 && outer.path.contains("subnet")
@@ -122,13 +124,15 @@ impl JsonTableBuilder {
             scans.partition(address::AddressScan::has_only_addresses);
         let own: Vec<AddressItem> = pure.into_iter().flat_map(|scan| scan.items).collect();
         let mentioned = prose.iter().flat_map(|scan| &scan.items);
-        // AWS repeats an object's address in the list of all its addresses.
+        // Give the object no row if the enclosing objects already have all of its addresses. AWS repeats an object's
+        // address in the list of all its addresses.
         let is_row = own
             .iter()
             .chain(mentioned)
             .any(|item| !outer.items.contains(item))
             || (outer.items.is_empty() && flat.lists.is_empty());
-        // A host that an outer object names as its DNS server still needs its own row.
+        // Do not count references, such as a DNS server, among the addresses that this object describes. A nested host
+        // with such an address still needs its own row.
         let mut described = own.clone();
         for (key, cell) in &flat.cells {
             if guess_heading_meaning(key) == ColumnMeaning::Reference {
@@ -194,7 +198,8 @@ impl<'a> FlattenedObject<'a> {
                 {
                     self.ignored.push(value.to_string());
                 }
-                // Azure's REST API wraps all but the name.
+                // Azure's REST API nests every field except the name under `properties`, so treat those fields as the
+                // object's own.
                 Value::Object(inner) if key == "properties" => self.add_fields(inner, prefix),
                 Value::Object(inner) if let Some(members) = as_keyed_object_list(inner) => {
                     self.lists.push((heading, members));
@@ -202,7 +207,8 @@ impl<'a> FlattenedObject<'a> {
                 Value::Object(inner) if json_contains_address(value) => {
                     self.add_fields(inner, &format!("{heading}."));
                 }
-                // A reference to another object, or a state.
+                // An object without addresses is a reference to another object, or a state. Keep only its name or
+                // value.
                 Value::Object(inner) => {
                     let label = ["name", "Name", "value"]
                         .iter()
@@ -225,7 +231,7 @@ impl<'a> FlattenedObject<'a> {
                             });
                     self.cells.extend(cells);
                 }
-                // The DHCP options of Kea.
+                // Kea lists its DHCP options under `option-data`. Give each option a column.
                 Value::Array(options) if key == "option-data" => {
                     for option in options {
                         let name = json_to_cell_text(option.get("name").unwrap_or(&option["code"]));
@@ -248,7 +254,9 @@ impl<'a> FlattenedObject<'a> {
     }
 }
 
-/// The values of an object that is a list by key: several objects that have addresses, and a field in common.
+/// Returns the members of a JSON object that serves as a list keyed by name or address, or `None` for an ordinary
+/// object. All values must be objects. Either the first key is an address, or the first two values share a field and
+/// some value contains an address.
 fn as_keyed_object_list(object: &Map<String, Value>) -> Option<KeyedJsonObjects<'_>> {
     let members = object
         .iter()

@@ -1,4 +1,5 @@
-//! Divides any text into statements, and nests them in elements: by XML tags, by braces, or else by indentation.
+//! Splits free text into statements, and nests the statements in a tree of elements: by XML tags, by braces, or else by
+//! indentation.
 
 use quick_xml::Reader;
 use quick_xml::events::Event;
@@ -54,7 +55,8 @@ pub(super) fn for_each_statement<'a>(
             continue;
         }
         if open.is_empty() {
-            // nmap does not indent the lines about a host.
+            // Treat the lines after `Nmap scan report` as indented. They describe that host, but nmap does not indent
+            // them.
             let starts_report = line.starts_with("Nmap scan report ");
             in_report = starts_report || (in_report && !line.starts_with("Nmap done"));
             let indent =
@@ -91,13 +93,14 @@ pub(super) fn for_each_statement<'a>(
     Ok(parents)
 }
 
-/// A statement is a tag with the rest of its line, or a further line of text or of a comment.
+/// Calls `each` with every statement of an XML text, and returns the parent of each element. A statement is a tag with
+/// the rest of its line, or a further line of text or of a comment.
 fn for_each_xml_statement<'a>(
     text: &'a str,
     mut each: impl FnMut(TextStatement<'a>),
 ) -> Result<Vec<usize>, String> {
     let mut reader = Reader::from_str(text);
-    // HTML and the prompts of some routers are not well-formed.
+    // Parse leniently, because HTML and the prompts of some routers are not well-formed XML.
     let config = reader.config_mut();
     (
         config.check_end_names,

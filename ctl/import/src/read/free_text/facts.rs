@@ -26,7 +26,8 @@ const NO_RESPONSE_PHRASES: [&str; 7] = [
     "Status: Unknown",
     "[host down]",
 ];
-/// Text of nmap that shows an answer. A port that is `open|filtered` has given none.
+/// Phrases in nmap's output that show that a host has answered. A port in the state `open|filtered` has not answered,
+/// so it must not match.
 const RESPONSE_PHRASES: [&str; 7] = [
     "s latency)",
     " open ",
@@ -37,12 +38,13 @@ const RESPONSE_PHRASES: [&str; 7] = [
     "/tcp closed",
 ];
 
-/// Whether a host has answered. Of several statements about it, the last of their variants counts.
+/// Whether a host has answered a scan or an ARP request. If several statements describe one host, the variant that is
+/// declared last wins.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Liveness {
     #[default]
     Unknown,
-    /// A scan was told to take it for up.
+    /// The scan was told to assume that the host is up, as with `nmap -Pn`.
     Assumed,
     Answered,
     Silent,
@@ -77,7 +79,7 @@ impl Liveness {
     }
 }
 
-/// A value that counts only if there is exactly one.
+/// Tracks whether no value, one value or several different values have been seen. Only a single value is usable.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum UniqueValue<T> {
     #[default]
@@ -87,7 +89,8 @@ pub(super) enum UniqueValue<T> {
 }
 
 impl<T: PartialEq + Copy> UniqueValue<T> {
-    /// The value of the first scope that has any, if it has only one.
+    /// Finds the first of the `scopes` that has any value, and returns that value. Returns `None` if that scope has
+    /// several values.
     pub(super) fn from_nearest_scope(mut scopes: impl Iterator<Item = Self>) -> Option<T> {
         match scopes.find(|one| *one != Self::None)? {
             Self::One(value) => Some(value),
@@ -115,7 +118,8 @@ pub(super) struct HostFacts<'a> {
 }
 
 impl<'a> HostFacts<'a> {
-    /// `heading` is the last YAML key without a value, which names a host in an inventory.
+    /// Extracts a host's MAC address, name and liveness from one statement. `heading` is the last YAML key without a
+    /// value, which is the host's name in an Ansible inventory.
     pub(super) fn from_statement(text: &'a str, tokens: &[AddressToken], heading: &'a str) -> Self {
         let mut facts = Self {
             liveness: Liveness::of_statement(text),
@@ -123,7 +127,8 @@ impl<'a> HostFacts<'a> {
         };
         for word in text.split(|one| !is_host_name_char(one) && one != ':') {
             let word = word.trim_matches(['.', ':']);
-            // Twelve digits in one or two groups may be anything.
+            // Require at least three groups for a MAC address, because twelve digits in one or two groups could be any
+            // number.
             let is_grouped = word.len() > 10 && word.matches([':', '-', '.']).count() > 1;
             if word == "00:00:00:00:00:00" && text.contains("0x0 ") {
                 facts.liveness = Liveness::Silent;
@@ -132,7 +137,8 @@ impl<'a> HostFacts<'a> {
                 facts.liveness = facts.liveness.max(Liveness::Answered);
             }
         }
-        // In XML, `name` is also an attribute of services and interfaces.
+        // In XML, take `name` for a host name only in a host's tag or next to a MAC address. Services and interfaces
+        // have that attribute too.
         let is_host_tag =
             !text.starts_with('<') || text.starts_with("<host") || facts.mac != UniqueValue::None;
         let mut names = Vec::new();
@@ -148,7 +154,7 @@ impl<'a> HostFacts<'a> {
             );
         }
         if let Some(token) = tokens.first() {
-            // `arp -a` and nmap write `NAME (ADDRESS)`.
+            // Take the word before the parenthesis as a name, because `arp -a` and nmap write `NAME (ADDRESS)`.
             let before = text[..token.start].strip_suffix(" (");
             names.extend(before.and_then(|before| before.rsplit(' ').next()));
             let mut words = text[..token.start].split_whitespace();
@@ -183,7 +189,7 @@ impl<'a> HostFacts<'a> {
     }
 }
 
-/// The word after a key, if it is the key's whole value.
+/// Returns the word that follows a key such as `hostname`, or `None` if that word is not the key's whole value.
 fn parse_value_after_key(after_key: &str) -> Option<&str> {
     let text = after_key.trim_start_matches(['"', '\'', ':', '=', '>', ' ', '\t']);
     let (word, rest) = text.split_at(

@@ -1,7 +1,7 @@
-//! Reads the addresses of any text (`--from text`), and converts them to a table with one row for each.
+//! Finds the addresses in free text (`--from text`), and converts them to a table with one row per address.
 //!
-//! An address gets the MAC address and the host name of its statement, or of the smallest element around it that has no other
-//! address of its family.
+//! An address gets the MAC address and the host name of its statement, or of the smallest enclosing element that has no
+//! other address of the same family.
 
 mod elements;
 mod facts;
@@ -20,13 +20,14 @@ use crate::grid::{ImportTable, TableSource, TextRow, check_row_limit, invalid_fi
 use crate::scanner;
 use crate::text::address::AddressItem;
 
-/// The largest text: it is held in memory.
+/// The maximum size of a free text, which is held in memory as a whole.
 pub(crate) const INPUT_BYTES_MAX: usize = 256 << 20;
-/// The most lines, tags and braces of a text.
+/// The maximum number of lines, tags and braces in a free text.
 const STATEMENTS_MAX: usize = 5_000_000;
-/// A longer line is not one record, so only the statement is kept as the description.
+/// The maximum length of a line that becomes an address's description. A longer line is not a single record, so only
+/// the address's statement is kept.
 const DESCRIPTION_LINE_BYTES_MAX: usize = 300;
-/// How many elements around an address are searched.
+/// The maximum number of enclosing elements that are searched for an address's host name and MAC address.
 const ENCLOSING_SEARCH_DEPTH_MAX: usize = 4;
 
 /// The beginnings of lines with which a configuration includes another file.
@@ -39,7 +40,7 @@ const INCLUDE_DIRECTIVES: [&str; 6] = [
     "dhcp-hostsfile=",
 ];
 
-/// The lines that include other files, which are not read.
+/// Returns the numbers and texts of the lines that include other files. The import does not read those files.
 pub(crate) fn include_lines(text: &str) -> impl Iterator<Item = (u64, &str)> {
     let lines = scanner::numbered_lines(text).map(|(number, line)| (number, line.trim()));
     lines.filter(|(_, line)| INCLUDE_DIRECTIVES.iter().any(|it| line.starts_with(it)))
@@ -47,7 +48,8 @@ pub(crate) fn include_lines(text: &str) -> impl Iterator<Item = (u64, &str)> {
 
 pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTable> {
     check_text_fully_readable(text).map_err(invalid_file_error)?;
-    // With `-Pn`, nmap reports every target as up. Its XML says so for each host.
+    // Detect a scan with `-Pn`, in which nmap reports every target as up. nmap's XML needs no such check, because it
+    // marks each host that is only assumed to be up.
     let is_scan_xml = text.contains("<nmaprun");
     let assumes_up = !is_scan_xml
         && text.contains("Nmap")
@@ -60,7 +62,8 @@ pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTa
             return;
         }
         let tokens = scanner::scan_address_tokens(statement.text);
-        // The targets of a scan, its hops and the output of its scripts are not its hosts.
+        // In nmap's XML, treat addresses outside `<address>` and `<hostname>` like comments. They are targets, hops or
+        // script output, not hosts that the scan found.
         statement.is_comment |= is_scan_xml
             && !tokens.is_empty()
             && !["<address", "<hostname"]
@@ -114,7 +117,8 @@ pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTa
         });
         rows.push((one, scopes.collect::<Vec<_>>()));
     }
-    // Of two rows with one address the first is imported, so a host's own entry goes before a mention of it as a server.
+    // If two rows have the same address, only the first is imported. Move the row with a MAC address first, so that a
+    // host's own entry wins over a mention of the host as a server.
     let mut first_rows = HashMap::new();
     for index in 0..rows.len() {
         let has_mac = |at: usize| {
@@ -133,7 +137,7 @@ pub(crate) fn read_free_text(file: &Arc<str>, text: &str) -> io::Result<ImportTa
     Ok(grid)
 }
 
-/// Refuses a text that is too large, or of which the reader would silently miss a part.
+/// Refuses a text that is too large, or in which the reader would silently miss addresses, such as an incomplete scan.
 fn check_text_fully_readable(text: &str) -> Result<(), String> {
     let statements = text.bytes().filter(|byte| b"\n\r{<".contains(byte)).count();
     if text.len() > INPUT_BYTES_MAX || statements > STATEMENTS_MAX {
@@ -145,7 +149,8 @@ fn check_text_fully_readable(text: &str) -> Result<(), String> {
     if is_xml_cut || (text.starts_with("# Nmap ") && !text.contains("# Nmap done")) {
         return Err("the scan is incomplete: nmap's last line is missing".to_owned());
     }
-    // A list scan reports its targets like hosts that are up.
+    // Refuse a scan in which no host is up. A list scan (`nmap -sL`) reports its targets in the same form as hosts that
+    // are up.
     if text.contains("Nmap scan report")
         && text.contains("(0 hosts up)")
         && !text.contains("Host is up")
@@ -185,13 +190,16 @@ fn check_text_fully_readable(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Marks the addresses that a statement is about, and gives each of several the next lower one as its neighbor.
+/// Links the addresses that a statement is about to the statement's host facts, which have the position `index`. If
+/// there are several addresses, each gets the next lower one as its `neighbor`, because the two may be the ends of a
+/// range.
 fn link_addresses_to_host_facts(
     found: &mut [FreeTextAddress<'_>],
     facts: &mut HostFacts<'_>,
     index: usize,
 ) {
-    // A host may be called `gateway`.
+    // A single address with a MAC address, a name or a failed probe is the statement's subject, whatever keyword
+    // precedes it. The keyword may be a host name, such as `gateway`.
     let is_described = found.len() == 1
         && (facts.mac != UniqueValue::None
             || facts.name != UniqueValue::None
@@ -201,7 +209,7 @@ fn link_addresses_to_host_facts(
     };
     let mut subjects: Vec<&mut FreeTextAddress<'_>> = found.iter_mut().filter(is_subject).collect();
     subjects.sort_by_key(|one| one.item.span().first);
-    // Addresses with a MAC address each are not a range.
+    // A statement with several MAC addresses lists separate hosts, so its addresses are not the ends of a range.
     let is_list = facts.mac == UniqueValue::Several;
     let mut previous = None;
     for one in subjects {
@@ -221,7 +229,8 @@ fn link_addresses_to_host_facts(
     }
 }
 
-/// `scopes` are the facts of the statement and of the elements that are about this address, the innermost first.
+/// Appends the row of an address, with its host name, MAC address and description, and any reason to skip it. `scopes`
+/// are the facts of the statement and of the enclosing elements that are about this address, the innermost first.
 fn push_address_row(
     grid: &mut ImportTable,
     found: &FreeTextAddress<'_>,
@@ -242,7 +251,7 @@ fn push_address_row(
         {
             Some(SkipReason::ScanTarget)
         }
-        // A heading in Markdown.
+        // A line that starts with `##` is a Markdown heading, so do not report its network as part of a comment.
         AddressItem::Network(_) if line.starts_with("##") => Some(SkipReason::NetworkInText),
         _ if is_comment && text.starts_with('<') && !text.starts_with("<!--") => {
             Some(SkipReason::Mentioned)

@@ -1,5 +1,5 @@
-//! Gives each address of a text the role that the word before it names, such as `routers` or `start`, and joins the two ends of a
-//! range, which may be in different statements. An end without its counterpart stops the import.
+//! Classifies each address in free text by the keyword before it, such as `routers` or `start`. Also joins the two ends
+//! of a range, which may be in different statements. A range with only one end stops the import.
 
 use ipam_types::prefix::Address;
 
@@ -12,16 +12,19 @@ use crate::scanner::AddressToken;
 use crate::text::address::{self, AddressItem, AddressSpan};
 use crate::text::words::{heading_has_any_word, word_list_contains};
 
-/// Words that give an address a role, besides the headings of gateways and servers.
+/// Keywords that mark the next address as a reference to another device, in addition to the known column headings for
+/// gateways and servers.
 const OTHER_ROLE_KEYWORDS: &str =
     "via src source destination server servers peer local remote neighbor standby dhcp-option";
-/// Words for an end of a range that mean nothing else, unlike `to` or `last`.
+/// Keywords that always mark the start or end of a range. Words such as `to` and `last` are left out, because they have
+/// other meanings too.
 const UNAMBIGUOUS_BOUND_KEYWORDS: &str = "start startip begin end endip stop low lower high upper";
-/// Words in a key that do not tell one range from another.
+/// Words that are ignored when the keys of two range ends are compared, because they do not distinguish one range from
+/// another.
 const FILLER_KEYWORDS: &str = "ip ipv v address addr range pool dhcp";
-/// How many of the latest unjoined ends are searched for a counterpart.
+/// The maximum number of recent unpaired range ends that are searched for the other end of a range.
 const UNPAIRED_ENDS_SEARCHED_MAX: usize = 16;
-/// How many bytes after an address are searched for a shortened one.
+/// How many bytes after an address are searched for the shortened end of a range, such as `to .120`.
 const SHORTENED_END_DISTANCE_MAX: usize = 60;
 
 /// What the word before an address says about it.
@@ -29,19 +32,21 @@ const SHORTENED_END_DISTANCE_MAX: usize = 60;
 pub(super) enum KeywordRole {
     None,
     Broadcast,
-    /// A gateway, a server or another known role.
+    /// The keyword marks the address as a gateway, a server or another device that the statement refers to.
     Other,
 }
 
-/// An item of the text.
+/// An address, range or network that was found in free text.
 #[derive(Debug)]
 pub(super) struct FreeTextAddress<'a> {
     pub(super) item: AddressItem,
     pub(super) role: KeywordRole,
     pub(super) statement: TextStatement<'a>,
-    /// An index into the facts of the statements, if the address is the subject of its statement.
+    /// The index of the host facts of the address's statement. `None` if the address is not the subject of its
+    /// statement.
     pub(super) facts: Option<usize>,
-    /// Another address that may be the first of a range, or the address itself if it is an end without a counterpart.
+    /// A lower address of the same statement, with which this address may form a range. For the end of a range whose
+    /// other end was not found, it is the address itself.
     pub(super) neighbor: Option<Address>,
 }
 
@@ -50,24 +55,24 @@ pub(super) struct FreeTextAddress<'a> {
 struct RangeBoundKey {
     is_start: bool,
     is_certain: bool,
-    /// The words that both ends have in common, such as `lan`.
+    /// The part of the key that both ends of the range share, such as `lan` in `lan_dhcp_start`.
     stem: String,
 }
 
-/// The items of a text so far.
+/// Collects the addresses, ranges and networks of a free text, statement by statement.
 #[derive(Debug, Default)]
 pub(super) struct FreeTextAddressCollector<'a> {
     pub(super) addresses: Vec<FreeTextAddress<'a>>,
-    /// The index of the first item after the word `range`, until another word follows.
+    /// The index in `addresses` of the first address after the word `range`. Any other word resets it to `None`.
     range_start: Option<usize>,
-    /// The ends that are not joined yet, with the index of their item.
+    /// The range ends whose other end has not been found yet, each with its index in `addresses`.
     open_ends: Vec<(usize, RangeBoundKey)>,
-    /// The previous statement, if it is a key whose value follows on the next line.
+    /// The previous statement if it was a key whose value follows on the next line, and otherwise empty.
     pending_key: &'a str,
 }
 
 impl<'a> FreeTextAddressCollector<'a> {
-    /// Adds the items of a statement, and returns the new ones that are not in a comment.
+    /// Adds the addresses, ranges and networks of a statement, and returns those of them that are not in a comment.
     pub(super) fn add_statement(
         &mut self,
         mut statement: TextStatement<'a>,
@@ -91,11 +96,12 @@ impl<'a> FreeTextAddressCollector<'a> {
                 self.track_range_keyword(gap, statement.is_comment);
             }
             let item = match (token.item, previous) {
-                // Both addresses of a /31 are hosts (RFC 3021).
+                // Read a /31 or /127 as a host, not as a network, because both of its addresses are usable (RFC 3021).
                 (AddressItem::Network(block), _) if block.length() + 1 == block.family().bits() => {
                     AddressItem::Host(block.first(), None)
                 }
-                // RouterOS writes the network address after that of the interface.
+                // RouterOS writes an interface's address and then its network address. Read the second as the network,
+                // not as a host.
                 (AddressItem::Host(address, None), Some(AddressItem::Host(own, Some(block))))
                     if address == block.first()
                         && address != own
@@ -124,7 +130,8 @@ impl<'a> FreeTextAddressCollector<'a> {
                 {
                     continue;
                 }
-                // The addresses after `range` are in the wrong order.
+                // Detect addresses after `range` that are in descending order. The second is then recorded as an
+                // unpaired end, which stops the import.
                 let is_reversed = is_second
                     && self.range_start.is_some()
                     && matches!(self.addresses[count - 1].item, AddressItem::Host(other, _) if other > address);
@@ -168,7 +175,8 @@ impl<'a> FreeTextAddressCollector<'a> {
         &mut new[..count]
     }
 
-    /// All items, with the ends that lack a counterpart marked.
+    /// Returns everything that was collected. An unambiguous range end whose other end was not found gets itself as its
+    /// `neighbor`, which stops the import.
     pub(super) fn finish(mut self) -> Vec<FreeTextAddress<'a>> {
         for (index, end) in self.open_ends {
             let found = &mut self.addresses[index];
@@ -187,8 +195,9 @@ impl<'a> FreeTextAddressCollector<'a> {
         }
     }
 
-    /// Joins an end to its nearest counterpart. Words such as `from` and `to` must follow each other, in that order, unless the
-    /// keys have more in common.
+    /// Joins `address` with the nearest unpaired opposite end into a range, and returns whether there was such an end.
+    /// Ambiguous keywords such as `from` and `to` pair up only if they follow each other in that order, or if their
+    /// keys share a stem.
     fn join_range_bounds(&mut self, address: Address, end: &RangeBoundKey) -> bool {
         let latest = (0..self.open_ends.len()).rev();
         for at in latest.take(UNPAIRED_ENDS_SEARCHED_MAX) {
@@ -206,7 +215,8 @@ impl<'a> FreeTextAddressCollector<'a> {
         false
     }
 
-    /// Extends a single address to a range, if the ends are in order.
+    /// Turns the single address at `index` into a range whose other end is `address`. Returns false if they form no
+    /// range, for example because they are in the wrong order.
     fn extend_to_range(
         &mut self,
         index: usize,
@@ -261,7 +271,7 @@ impl RangeBoundKey {
     }
 }
 
-/// Separates the words of `LowerIP` and `DHCPSTART`.
+/// Splits a key into lowercase words, so that `LowerIP` becomes `lower ip`, and `DHCPSTART` becomes `dhcp start`.
 fn split_key_into_words(key: &str) -> String {
     let (mut words, mut is_after_lowercase) = (String::new(), false);
     for letter in key.chars() {
@@ -272,7 +282,8 @@ fn split_key_into_words(key: &str) -> String {
     words.replace("dhcp", " dhcp ")
 }
 
-/// Whether the text after an address continues it with a shortened one, as in `and .120` or `to 120`, or on the next line.
+/// Whether `rest`, the text after `address`, continues a range with a shortened end (`and .120`, `to 120`), or leaves
+/// the end for the next line.
 fn is_truncated_range(address: Address, rest: &str) -> bool {
     const MARKUP_CHARS: [char; 7] = [' ', '\t', '`', '*', '"', '\'', '|'];
     const RANGE_LINKS: &str = "- – — to through thru until till bis à hasta";
@@ -291,7 +302,7 @@ fn is_truncated_range(address: Address, rest: &str) -> bool {
     {
         return true;
     }
-    // A dash in a cell of its own is an empty value.
+    // Do not take a dash for a range if it is alone in a table cell, where it stands for an empty value.
     let is_linked = words
         .next()
         .is_some_and(|word| word_list_contains(RANGE_LINKS, word))

@@ -2,7 +2,7 @@
 
 use std::io::{self, Read};
 
-/// A reader without comments. Lines and columns keep their numbers.
+/// A reader that replaces the comments in JSON with spaces, so that line and column numbers stay the same.
 #[derive(Debug)]
 pub(crate) struct CommentStrippingReader<R> {
     source: R,
@@ -48,7 +48,7 @@ impl<R: Read> Read for CommentStrippingReader<R> {
                 }
                 (CommentLexerState::Code | CommentLexerState::String, _) => (self.state, *byte),
                 (CommentLexerState::Slash, b'*') => (CommentLexerState::BlockComment, b' '),
-                // A single slash remains a syntax error.
+                // A single slash starts no comment. Pass it on, so that the JSON parser reports a syntax error.
                 (CommentLexerState::Slash, _) => (CommentLexerState::Code, b'/'),
                 (CommentLexerState::LineComment, _) => (CommentLexerState::LineComment, b' '),
                 (CommentLexerState::BlockCommentStar, b'/') => (CommentLexerState::Code, b' '),

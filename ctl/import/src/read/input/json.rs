@@ -29,7 +29,7 @@ pub(crate) fn for_each_json_row(
     loop {
         match json.end() {
             Ok(()) => return Ok(()),
-            // Another JSON value follows.
+            // `end` reports a syntax error if more input follows. Read that input as the next JSON value.
             Err(error) if error.is_syntax() => match (&mut stream).deserialize(&mut json) {
                 Err(_) if stream.is_stopped => return Ok(()),
                 outcome => outcome?,
@@ -39,8 +39,8 @@ pub(crate) fn for_each_json_row(
     }
 }
 
-/// Counts the lines of what is read. It hands out one byte at a time, as `serde_json` reads, so that it is
-/// never more than one byte ahead.
+/// A reader that counts lines. It returns one byte per call, which is how `serde_json` reads, so the count is never
+/// more than one byte ahead of the parser.
 struct LineCountingReader<R> {
     source: R,
     line: Rc<Cell<u64>>,
@@ -91,7 +91,7 @@ impl<'de, F: FnMut(u64, Value) -> bool> Visitor<'de> for &mut JsonRowVisitor<'_,
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<(), A::Error> {
-        // Each is an object of its own, or a list again.
+        // Visit each element of the array with this same visitor, because an element may be a row or another list.
         while access.next_element_seed(&mut *self)?.is_some() {}
         Ok(())
     }

@@ -9,14 +9,14 @@ use crate::mapping::sheet::Sheet;
 use crate::scanner::{numbered_lines, scan_address_tokens};
 use crate::text::address::has_address_cell;
 
-/// Whether a row with pipes has a rule below it.
+/// Whether the text has a Markdown table: a line with pipes, followed by a rule such as `|---|---|`.
 pub(crate) fn has_markdown_table(text: &str) -> bool {
     let lines = || numbered_lines(text).map(|(_, it)| it);
     let rule = lines()
         .zip(lines().skip(1))
         .position(|(above, line)| above.contains('|') && is_rule(line));
     rule.is_some_and(|at| {
-        // A quoted cell of a CSV file may have such a table, as `NetBox`'s comments do.
+        // Ignore a table that is inside a quoted CSV cell, as in the comments of a `NetBox` export.
         let above = lines()
             .take(at + 1)
             .collect::<Vec<_>>()
@@ -29,18 +29,19 @@ pub(crate) fn has_markdown_table(text: &str) -> bool {
     })
 }
 
-/// A line outside the tables becomes a row of one cell.
+/// Appends the rows of all Markdown tables in `text` to `sheet`. A line outside the tables becomes a row with one cell.
 pub(crate) fn read_markdown(text: &str, sheet: &mut Sheet) -> io::Result<()> {
     let mut lines = numbered_lines(text)
         .map(|(line, it)| (line, it.trim()))
         .peekable();
-    // The number of cells in the last headings, and whether they begin with a pipe.
+    // The number of cells in the latest heading row, and whether that row begins with a pipe.
     let (mut width, mut has_border) = (0, false);
     let (mut is_in_table, mut begins_table) = (false, false);
     while let Some((line, text)) = lines.next() {
         let mut cells = split_cells(text);
         let is_underlined = cells.len() > 1 && lines.peek().is_some_and(|(_, it)| is_rule(it));
-        // Some people draw a rule between the rows.
+        // A row above a rule starts a new table, unless it has the width of the current table: some people draw a rule
+        // between all rows.
         if is_underlined && !is_rule(text) && (!is_in_table || cells.len() != width) {
             (width, has_border, is_in_table, begins_table) =
                 (cells.len(), text.starts_with('|'), true, true);
@@ -64,7 +65,8 @@ pub(crate) fn read_markdown(text: &str, sheet: &mut Sheet) -> io::Result<()> {
     Ok(())
 }
 
-/// `| - | - |` may also be a row of empty cells, so it takes two dashes or a colon.
+/// Whether a line is the rule under a table's headings, such as `|---|:-:|`. `| - | - |` is not a rule, because it may
+/// be a row of empty cells.
 fn is_rule(line: &str) -> bool {
     line.contains('|')
         && ["--", ":-", "-:", "|-|"].iter().any(|it| line.contains(it))
@@ -75,7 +77,8 @@ fn split_cells(line: &str) -> Vec<String> {
     let line = line.replace("\\|", "\0");
     line.split('|')
         .map(|cell| without_markup(cell.trim()).replace('\0', "|"))
-        // Each end of a range may be code of its own.
+        // Remove the backticks from a cell with addresses, because each end of a range may be formatted as code
+        // separately.
         .map(|cell| {
             Some(cell.replace('`', ""))
                 .filter(|it| *it != cell && has_address_cell(&[it]))
@@ -84,11 +87,12 @@ fn split_cells(line: &str) -> Vec<String> {
         .collect()
 }
 
-/// The text of a cell that is bold, code or a link as a whole.
+/// Strips the markup from a cell that is entirely bold, code or a link.
 fn without_markup(mut cell: &str) -> &str {
     for mark in ["**", "[", "`", "**"] {
         let inner = cell.strip_prefix(mark).and_then(|rest| match mark {
-            // The target may have an address, which must be accounted for.
+            // Keep the whole link if its target has a further address, because the import must account for that address
+            // too.
             "[" => rest
                 .strip_suffix(')')?
                 .split_once("](")

@@ -19,7 +19,8 @@ pub(super) fn read_merged_cells(
     let mut merges: HashMap<String, Vec<Dimensions>> = HashMap::new();
     let (mut buffer, mut sheet, mut budget) = (Vec::new(), String::new(), CellBudget::default());
     let (mut row, mut next_row, mut column) = (0_u32, 0_u32, 0_u32);
-    // `calamine` stores the rectangle of a sheet up to its last value, and `copies` of the current cell.
+    // Track what `calamine` will store: the `width` and `area` of the sheet's rectangle up to its last value, and the
+    // number of `copies` of the current cell.
     let (mut width, mut area, mut copies) = (0, 0, 0);
     loop {
         buffer.clear();
@@ -34,7 +35,7 @@ pub(super) fn read_merged_cells(
                 budget.add_text(text.len(), copies)?;
                 continue;
             }
-            // An entity stands for one character, and so does the end of a paragraph, tab or line break.
+            // Count any other event as one character of text: an entity, or the end of a paragraph, tab or line break.
             _ => {
                 budget.add_text(1, copies)?;
                 continue;
@@ -94,7 +95,7 @@ fn xml_attribute_value(element: &BytesStart<'_>, name: &str) -> io::Result<Strin
     Ok(value.map_err(io::Error::other)?.into_owned())
 }
 
-/// A count of rows or columns, which is at least 1.
+/// Reads an attribute that counts rows, columns or spaces. The result is 1 if the attribute is absent or 0.
 fn xml_count_attribute(element: &BytesStart<'_>, name: &str) -> io::Result<u32> {
     match xml_attribute_value(element, name)?.as_str() {
         "" => Ok(1),

@@ -9,10 +9,10 @@ use crate::grid::{HEADING_SEARCH_ROWS, InputRow, invalid_file_error, invalid_lin
 
 /// The supported delimiters.
 const DELIMITERS: [u8; 4] = *b",;\t|";
-/// Bytes from which the delimiter is chosen.
+/// The number of bytes at the start of a file from which the delimiter is chosen.
 const DELIMITER_SAMPLE_BYTES: usize = 1 << 16;
 
-/// The longest row: a quote that is not closed takes in the rest of a file.
+/// The maximum length of a row. Without a limit, an unclosed quote would read the rest of the file into one row.
 const ROW_BYTES_MAX: usize = 1 << 20;
 
 /// Splits text into rows.
@@ -50,14 +50,14 @@ impl<R: BufRead> CsvRowParser<R> {
                 return Ok(None);
             };
             self.source.consume(1);
-            // The carriage return already ended the line.
+            // Skip the LF of a CRLF pair, because the CR has already ended the line.
             if !(std::mem::take(&mut self.is_after_cr) && byte == b'\n') {
                 return Ok(Some(byte));
             }
         }
     }
 
-    /// The next row, blank or not.
+    /// Parses the next row, even if it is blank. Returns `None` at the end of the input.
     fn next(&mut self) -> io::Result<Option<InputRow>> {
         let (line, mut cells) = (self.line, Vec::new());
         let (mut cell, mut at, mut was_quoted) = (Vec::new(), CsvCellState::Plain, false);
@@ -128,23 +128,26 @@ fn cell_bytes_to_string(cell: Vec<u8>, was_quoted: bool) -> io::Result<String> {
     })
 }
 
-/// The rows of a text that are not blank.
+/// An iterator over the non-blank rows of a CSV text.
 #[derive(Debug)]
 pub(crate) struct CsvReader<R> {
     rows: CsvRowParser<Chain<Cursor<Vec<u8>>, BufReader<R>>>,
-    /// The number of cells in each row, if runs of tabs only align the columns.
+    /// If the file uses runs of tabs to align its columns, the number of filled cells per row. The empty cells of such
+    /// a row are dropped. `None` if every delimiter separates two cells.
     pub(crate) aligned_cell_count: Option<usize>,
 }
 
 impl<R: Read> CsvReader<R> {
-    /// Uses the delimiter with which the first rows get the highest `score`; of equal ones, the most usual.
+    /// Creates a reader with the delimiter that gives the first rows the highest `score`. In a tie, the more common
+    /// delimiter wins.
     pub(crate) fn new<S: Ord>(mut source: R, score: impl Fn(&[InputRow]) -> S) -> io::Result<Self> {
         let mut head = Vec::new();
         let most = u64::try_from(DELIMITER_SAMPLE_BYTES).unwrap_or(u64::MAX);
         source.by_ref().take(most).read_to_end(&mut head)?;
         let first_rows = |delimiter: u8| -> Vec<InputRow> {
             let mut rows = CsvRowParser::new(Cursor::new(&head), delimiter);
-            // An error is reported when the rows are read.
+            // Ignore a parse error while trying out a delimiter. It is reported later, when the rows are read for the
+            // import.
             let rows = std::iter::from_fn(|| rows.next().ok().flatten());
             rows.filter(|row| !is_blank_row(row))
                 .take(HEADING_SEARCH_ROWS)
@@ -181,7 +184,7 @@ impl<R: Read> Iterator for CsvReader<R> {
     }
 }
 
-/// A rule under the headings, as in Markdown, counts as blank.
+/// Whether all cells of a row are empty. A rule of dashes under the headings, as in Markdown, also counts as blank.
 fn is_blank_row(row: &InputRow) -> bool {
     let is_rule =
         |cell: &String| cell.contains("---") && cell.trim_matches(['-', ':', '+']).is_empty();
@@ -194,7 +197,8 @@ fn count_filled_cells(row: &InputRow) -> usize {
     row.cells.iter().filter(|cell| !cell.is_empty()).count()
 }
 
-/// The number of filled cells, if all rows except titles have the same number and end in different columns.
+/// Detects a table that is aligned with runs of tabs, and returns its number of columns. In such a table, all rows
+/// except titles have the same number of filled cells, but do not all end in the same column.
 fn tab_aligned_cell_count(rows: &[InputRow]) -> Option<usize> {
     let end = |row: &InputRow| row.cells.iter().rposition(|cell| !cell.is_empty());
     let mut rows = rows.iter().filter(|row| count_filled_cells(row) > 1);

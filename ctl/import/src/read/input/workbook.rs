@@ -18,7 +18,8 @@ use crate::grid::{CELLS_MAX, CellBudget, InputRow, invalid_file_error, too_many_
 const WORKBOOK_BYTES_MAX: u64 = 256 << 20;
 /// The first bytes of a compound file, which is the container of the `.xls` format.
 const COMPOUND_FILE_SIGNATURE: &[u8] = b"\xd0\xcf\x11\xe0";
-/// The width of a sheet in spreadsheet programs. Every column up to the last cell is classified.
+/// The maximum number of columns in a sheet, which is also the limit of spreadsheet programs. It bounds the work,
+/// because every column up to the last cell is classified.
 const COLUMNS_MAX: usize = 16_384;
 
 /// Whether these first bytes are those of a ZIP archive or a compound file, as in all workbooks.
@@ -31,13 +32,13 @@ pub(crate) struct Workbook {
     sheets: Sheets<Cursor<Arc<[u8]>>>,
     /// The merged cells of an OpenDocument file, by sheet name.
     ods_merges: HashMap<String, Vec<Dimensions>>,
-    /// The cells of the sheets that were read so far.
+    /// Counts the cells and text of all sheets read so far against the size limits.
     budget: CellBudget,
     /// Whether the file is an `.xlsx` or `.xlsb` file with cell notes, which are not read.
     pub(crate) has_notes: bool,
 }
 
-/// The rows of a sheet so far.
+/// Collects the cells of one sheet into rows.
 #[derive(Debug)]
 struct SheetRowsBuilder<'a> {
     rows: Vec<InputRow>,
@@ -65,7 +66,8 @@ impl Workbook {
             }
         } else {
             let mut archive = ZipArchive::new(file.clone()).map_err(unreadable_error)?;
-            // `zip` fails to read a member beyond its declared size, so a wrong size does not get around the limit.
+            // Limit the sum of the declared unpacked sizes. A false size cannot evade the limit, because `zip` refuses
+            // to read a member beyond its declared size.
             let members = (0..archive.len()).flat_map(|index| archive.by_index_data(index));
             check_workbook_size(members.map(|it| it.size()).fold(0, u64::saturating_add))?;
             if let Ok(content) = archive.by_name("content.xml") {
@@ -73,7 +75,7 @@ impl Workbook {
             }
             open_workbook_auto_from_rs(file).map_err(unreadable_error)?
         };
-        // A ZIP archive has its file names uncompressed.
+        // Detect cell notes by searching the raw bytes for their file name, which a ZIP archive stores uncompressed.
         let has_notes = memchr::memmem::find(&bytes, b"xl/comments").is_some();
         Ok(Self {
             sheets,
@@ -97,7 +99,8 @@ impl Workbook {
             width: 0,
             budget: &mut self.budget,
         };
-        // A `Range` allocates every cell up to the last one, which may be far from all others.
+        // Read `.xlsx` and `.xlsb` sheets cell by cell. A `calamine::Range` would allocate every cell up to the last,
+        // which may be far from all others.
         if let Sheets::Xlsx(book) = &mut self.sheets {
             let mut cells = book
                 .worksheet_cells_reader(name)
@@ -106,7 +109,8 @@ impl Workbook {
             while let Some(cell) = cells.next_cell_with_formula().map_err(invalid_file_error)? {
                 let (row, column) = cell.pos;
                 if let Some(formula) = &cell.formula {
-                    // Libraries that cannot compute a formula save no result, or 0 even for text.
+                    // Detect formulas that were never computed. Libraries that cannot compute a formula save no result,
+                    // or save 0 even if the result is text.
                     let is_zero =
                         cell.value == DataRef::Float(0.0) || cell.value == DataRef::Int(0);
                     let is_text = formula.contains('&') || formula.contains("CONCAT");
@@ -167,7 +171,7 @@ impl Workbook {
 }
 
 impl SheetRowsBuilder<'_> {
-    /// Rows and columns count from 0.
+    /// Stores a value as the text of the cell at `row` and `column`, which count from 0. An empty value is ignored.
     fn add_cell(&mut self, row: u64, column: usize, value: &Data) -> io::Result<()> {
         let text = match value {
             Data::DateTime(time) if !time.is_duration() => {
@@ -196,7 +200,7 @@ impl SheetRowsBuilder<'_> {
         self.set_cell(self.rows.len() - 1, column, text)
     }
 
-    /// A merged cell counts for each of its rows.
+    /// Copies the text of a merged cell into each further row that the cell spans.
     fn fill_merged_cell_down(&mut self, merged: Dimensions) -> io::Result<()> {
         let after = |row: u32| {
             self.rows
@@ -219,7 +223,7 @@ impl SheetRowsBuilder<'_> {
     }
 
     fn set_cell(&mut self, row: usize, column: usize, text: String) -> io::Result<()> {
-        // An empty text counts too, so that overlapping merged cells cannot take unlimited time.
+        // Count at least one byte even for an empty text, so that overlapping merged cells cannot take unlimited time.
         self.budget.add_text(text.len().max(1), 1)?;
         let cells = &mut self.rows[row].cells;
         cells.resize(cells.len().max(column + 1), String::new());
@@ -228,7 +232,7 @@ impl SheetRowsBuilder<'_> {
     }
 }
 
-/// `D3` for row 2 and column 3.
+/// Formats a zero-based position as a spreadsheet reference, such as `D3` for row 2 and column 3.
 fn a1_cell_reference(row: u32, column: u32) -> String {
     let columns = std::iter::successors(Some(column), |column| (column / 26).checked_sub(1));
     let letters: Vec<char> = columns
@@ -244,7 +248,8 @@ fn check_workbook_size(bytes: u64) -> io::Result<()> {
         .ok_or_else(|| invalid_file_error(reason))
 }
 
-/// Replaces a library's error, which describes only the last format that the library tried.
+/// Returns a general "not a readable workbook" error. The library's own error is dropped, because it describes only the
+/// last format that the library tried.
 fn unreadable_error<E>(_: E) -> io::Error {
     invalid_file_error(
         "it is not a readable workbook: it is damaged, has a password, or is another kind of archive",

@@ -10,9 +10,9 @@ use crate::grid::CellBudget;
 const SHARED_STRINGS: usize = 0x00fc;
 const CONTINUE: usize = 0x003c;
 const SHARED_STRING_CELL: usize = 0x00fd;
-/// A run of numbers in one row, with six bytes for each.
+/// The type of the record `MulRk`, which holds consecutive number cells of one row, in six bytes each.
 const NUMBER_CELLS: usize = 0x00bd;
-/// The records `Formula`, `RString`, `Number`, `Label`, `BoolErr` and `RK`.
+/// The types of the other records that hold one cell each: `Formula`, `RString`, `Number`, `Label`, `BoolErr` and `RK`.
 const OTHER_CELLS: [usize; 6] = [0x0006, 0x00d6, 0x0203, 0x0204, 0x0205, 0x027e];
 
 pub(super) fn check_xls_size(file: &[u8]) -> io::Result<()> {
@@ -29,7 +29,7 @@ pub(super) fn check_xls_size(file: &[u8]) -> io::Result<()> {
             SHARED_STRINGS => {
                 let mut continued = std::iter::from_fn(|| records.next_if(|it| it.0 == CONTINUE))
                     .map(|(_, body)| body);
-                // Two counts precede the strings.
+                // Skip the two 4-byte counts that precede the strings.
                 let mut body = body.get(8..).unwrap_or_default();
                 lengths = std::iter::from_fn(|| take_string(&mut body, &mut continued)).collect();
             }
@@ -68,7 +68,8 @@ fn take_string<'a>(
     while characters * width > body.len() {
         characters -= body.len() / width;
         *body = continued.next()?;
-        // A record that continues the characters states their width again.
+        // When a string continues in the next record, that record's first byte states the width of the characters
+        // again.
         width = 1 + (take_number(body, 1)? & 1);
     }
     let mut bytes = characters * width + 4 * format_runs + phonetic_bytes;

@@ -17,7 +17,7 @@ use crate::text::address::parse_length_or_netmask;
 
 const NESTING_MAX: usize = 64;
 
-/// Words up to a semicolon, or up to a block.
+/// A statement of `dhcpd.conf`: its words up to a semicolon or an opening brace, and the statements inside the braces.
 #[derive(Debug)]
 struct Statement {
     at: Location,
@@ -28,7 +28,8 @@ struct Statement {
 #[derive(Debug, Default)]
 struct ConfReader {
     facts: ServerFacts,
-    /// A pool of a shared network may precede its subnet.
+    /// The dynamic ranges, which are assigned to their subnets at the end. In a `shared-network`, a dhcpd `pool` may
+    /// precede its subnet.
     ranges: Vec<(Range, Location)>,
     omissions: Omissions,
 }
@@ -109,7 +110,8 @@ fn parse_statements(
                 block: Vec::new(),
             }),
             (DhcpdToken::Punctuation('}'), _) if let Some((start, head, outer)) = open.pop() => {
-                // Only the fields of an option's definition end without a semicolon.
+                // Words before a closing brace mean that a semicolon is missing, except in the field list of an
+                // option's definition.
                 if !take(&mut words).is_empty() && head.first().is_none_or(|it| it != "option") {
                     return Err(format!("{at}: a semicolon is missing"));
                 }
@@ -135,7 +137,9 @@ fn parse_statements(
 }
 
 impl ConfReader {
-    /// Returns the options of the block. `outer` is `None` if they reach no whole subnet, as in a pool or a class.
+    /// Reads the statements inside a pair of braces, and returns the DHCP options that apply there. `outer` has the
+    /// inherited options. It is `None` if the block's options apply to no whole subnet, as in a dhcpd `pool` or
+    /// `class`.
     fn read_block(
         &mut self,
         block: &[Statement],
@@ -287,7 +291,8 @@ impl Statement {
             .split_first()
             .filter(|_| self.keyword() == "option")?;
         let code = match *name {
-            // dhcpd does not define it. This is its customary name.
+            // dhcpd has no built-in option for classless routes, so recognize the name that configurations customarily
+            // define.
             "rfc3442-classless-static-routes" => OptionCode::Routes,
             name => OptionCode::ALL.into_iter().find(|it| it.name() == name)?,
         };
@@ -305,7 +310,7 @@ fn parse_subnet(words: &[&str]) -> Option<Prefix> {
     }
 }
 
-/// dhcpd accepts the ends in either order.
+/// Parses the arguments of a `range` statement. Like dhcpd, it accepts the two ends in either order.
 fn parse_range(words: &[&str]) -> Option<Range> {
     match words {
         ["dynamic-bootp", rest @ ..] | [rest @ .., "temporary"] if rest.len() < 3 => {

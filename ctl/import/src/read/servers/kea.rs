@@ -118,7 +118,8 @@ fn add_subnet(
     Ok(())
 }
 
-/// `subnet` is the one that uses the reservation. If none does, the address is claimed, but must not become a fixed one.
+/// Adds a Kea host reservation as a host. `subnet` is the subnet that uses the reservation. If it is `None`, the
+/// address is still claimed, but without the MAC address, so that it does not become an active DHCP reservation.
 fn add_reservation(
     facts: &mut ServerFacts,
     at: &Location,

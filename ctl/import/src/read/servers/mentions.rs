@@ -26,7 +26,7 @@ impl ServerFacts {
         }
     }
 
-    /// Adds the addresses in one value.
+    /// Records the host addresses in the value of one setting as mentions.
     pub(super) fn add_mentions_at(&mut self, at: &Location, value: &str) {
         for found in ScannedAddresses::scan_text(&at.file, value).found {
             if let AddressItem::Host(address, _) = found.item
@@ -38,7 +38,8 @@ impl ServerFacts {
         }
     }
 
-    /// For `compare`, a server that a setting names is in use too.
+    /// Adds each mentioned address that is not yet a host as a sighting. For `compare`, a server that a setting names
+    /// is in use too.
     pub(crate) fn count_mentions_as_sightings(&mut self) {
         let mut known: BTreeSet<Address> = self.hosts.iter().map(|it| it.0).collect();
         known.extend(

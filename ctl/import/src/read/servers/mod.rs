@@ -32,7 +32,7 @@ pub(crate) enum ServerFileKind {
 }
 
 impl ServerFileKind {
-    /// Recognizes a file by its beginning.
+    /// Recognizes a DNS or DHCP server's file by its beginning. Returns `None` for any other file.
     pub(crate) fn detect(head: &str) -> Option<Self> {
         if looks_like_kea(head) {
             Some(Self::Kea)
@@ -52,12 +52,13 @@ impl ServerFileKind {
         }
     }
 
-    /// Whether `--from text` and `compare` take every address in such a file, and not only its hosts.
+    /// Whether `--from text` and `compare` use every address in a file of this kind, and not only the file's hosts.
     pub(crate) fn counts_every_address(self) -> bool {
         matches!(self, Self::Dnsmasq | Self::Windows)
     }
 
-    /// Reads byte text. The parts that only a table can hold are added to `grids`.
+    /// Reads a server's file into facts. `text` has one `char` per byte of the file. Parts that can only be read as
+    /// tables, such as Kea's `Dhcp6`, are added to `grids`.
     pub(crate) fn read(
         self,
         path: &Path,

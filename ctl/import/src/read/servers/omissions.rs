@@ -12,11 +12,11 @@ use ctl_servers::source::Location;
 use crate::facts::servers::{ServerFacts, SubnetFact};
 use crate::scanner::numbered_lines;
 
-/// How `ipamctl publish` names a host, whatever the former server did.
+/// Explains in messages which name `ipamctl publish` gives a host, whatever the former DHCP server did.
 pub(super) const HOST_NAME_RULE: &str = "a host gets its claim's DNS name, if that has one";
 const LINES_SHOWN_MAX: usize = 10;
 
-/// The lines of each subject, by file.
+/// The settings that the import does not carry over: their line numbers, by severity, file and description.
 #[derive(Debug, Default)]
 pub(super) struct Omissions(BTreeMap<(Severity, Arc<str>, String), BTreeSet<u64>>);
 
@@ -36,7 +36,7 @@ impl Omissions {
         self.insert(Severity::AddressesStayFree, at, subject);
     }
 
-    /// Adds the list to the remarks, with the options of the subnets that no pool can express.
+    /// Adds a remark to `facts` for each omission, including the subnets' options that no pool can express.
     pub(super) fn report(mut self, facts: &mut ServerFacts) {
         for subnet in &facts.subnets {
             self.add_limits_of_pools(subnet);
@@ -81,8 +81,8 @@ impl Omissions {
     }
 }
 
-/// Warns of the lines of any text that end in `start` or `limit` and a number. OpenWrt states a DHCP range in that way, as an
-/// offset in an interface's network and a count.
+/// Warns about the lines of free text that end in `start` or `limit` and a number. OpenWrt states a DHCP range in that
+/// way, as an offset in an interface's network and a count.
 pub(crate) fn unread_relative_ranges(path: &Path, text: &str) -> ServerFacts {
     let (mut omissions, mut facts) = (Omissions::default(), ServerFacts::default());
     let start = Location::start_of(path);

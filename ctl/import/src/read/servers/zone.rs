@@ -30,7 +30,7 @@ pub(super) fn read_zone(
                 facts.zones.push(record.owner);
                 continue;
             }
-            // In a reverse zone, it is a netmask (RFC 1101).
+            // Skip an address record in a reverse zone, where it holds a netmask (RFC 1101).
             (_, Some(_)) if is_reverse_dns_name(owner) => continue,
             (_, Some(address)) => (address, HostSource::AddressRecord, owner),
             ("A" | "AAAA", None) => {
@@ -39,7 +39,7 @@ pub(super) fn read_zone(
                     record.data, record.kind
                 ));
             }
-            // Generated pointers usually name every address of a subnet, used or not.
+            // Skip the PTR records from `$GENERATE`, which usually name every address of a subnet, used or not.
             ("PTR", _)
                 if !record.is_generated
                     && let Some(address) = address_of_reverse_name(owner) =>
@@ -60,7 +60,8 @@ pub(super) fn read_zone(
     Ok(facts)
 }
 
-/// A name such as `db.example.org` or `example.org.zone` counts if the file also uses that domain, or it is a reverse one.
+/// Parses a zone file with an origin that is guessed from a file name such as `db.example.org` or `example.org.zone`.
+/// The guess is accepted only if the file also uses that domain, or if the domain is a reverse zone.
 fn parse_with_file_name(
     path: &Path,
     text: &str,
@@ -79,7 +80,7 @@ fn parse_with_file_name(
         };
         is_reverse_dns_name(it) || (it.contains('.') && text.split_whitespace().any(is_in_domain))
     });
-    // Any other error goes first.
+    // Parse even without an origin, using a placeholder, so that any other error in the file is reported first.
     let zone = ZoneFile::parse(path, text, Some(origin.as_deref().unwrap_or("invalid")))?;
     let path = path.display();
     let origin = origin.ok_or_else(|| {

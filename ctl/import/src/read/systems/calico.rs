@@ -55,7 +55,8 @@ pub(super) fn parse_calico_claims(item: &Value) -> Vec<ParsedRow> {
 fn calico_address_to_claim(single: Prefix, host: &str, attribute: &Value) -> ParsedRow {
     let of = |part: &str| string_at_path(attribute, &["secondary", part]);
     let handle = string_at_path(attribute, &["handle_id"]);
-    // Calico keeps an address for a while after its holder has left (`releasedAt`), and then hands it out again.
+    // Skip an address whose holder has left (`releasedAt`). Calico keeps such an address only for a while, and then
+    // hands it out again.
     if handle.is_empty() && !attribute["releasedAt"].is_null() {
         return ParsedRow::Skipped(format!("{} was released", single.first()));
     }

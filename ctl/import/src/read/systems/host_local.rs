@@ -75,11 +75,13 @@ fn read_network_directory(
             .map(|name| name.to_string_lossy().into_owned())
     };
     let network = name_of(folder).unwrap_or_default();
-    // The addresses of one interface have numbers, IPv4 first.
+    // Group the addresses by container interface. A claim's name depends on the address's index on its interface, with
+    // IPv4 first.
     let mut held: BTreeMap<ContainerInterface, Vec<(Address, Arc<str>)>> = BTreeMap::new();
     for path in list_directory_sorted(folder)? {
         let address = name_of(&path).and_then(|name| name.parse::<Address>().ok());
-        // The directory also has a lock file and the last reserved addresses.
+        // Skip the files that are not named after an address: the lock file, and the records of the last reserved
+        // addresses.
         let Some(address) = address.filter(|_| path.is_file()) else {
             continue;
         };
@@ -87,7 +89,7 @@ fn read_network_directory(
         let file: Arc<str> = path.display().to_string().into();
         let mut words = text.split_whitespace();
         let Some(container) = words.next() else {
-            // A power failure can leave an empty file.
+            // Report an empty file as skipped instead of failing, because a power failure can leave such a file.
             if each(
                 file,
                 ParsedRow::Skipped("it is empty, so its holder is unknown".to_owned()),

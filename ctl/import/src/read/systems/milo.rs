@@ -29,7 +29,8 @@ pub(super) fn parse_milo_claims(item: &Value) -> Vec<ParsedRow> {
         ("IPClaim", _) => {}
         _ => return vec![skip_other_kind(item)],
     }
-    // The allocated block replaces the class of the request. The scope becomes a space.
+    // Remove the class and the scope from the request. The claim asks for its allocated block instead of a class, and
+    // the scope becomes a space.
     let mut item = item.clone();
     let mut space = None;
     if let Some(Value::Object(spec)) = item.get_mut("spec") {
@@ -41,7 +42,7 @@ pub(super) fn parse_milo_claims(item: &Value) -> Vec<ParsedRow> {
         Ok(fields) => fields,
         Err(wrong) => return vec![ParsedRow::Invalid(wrong)],
     };
-    // The block implies the prefix length.
+    // Ask for the allocated block. The block implies the prefix length, so drop that field.
     fields.remove("prefixLength");
     fields.insert("cidr".to_owned(), cidr.into());
     let found = string_at_path(item, &["status", "poolRef", "name"]);

@@ -25,16 +25,16 @@ pub(crate) enum SourceSystem {
     Calico,
     /// whereabouts' pools.
     Whereabouts,
-    /// host-local's directory on a node.
+    /// The state directory of the host-local CNI plugin on one host.
     HostLocal {
         /// The host that the directory is from.
         node: String,
     },
 }
 
-/// The claims of one object.
+/// Converts one Kubernetes object of the system `from` into rows, usually one row per claim.
 pub(crate) fn parse_source_claims(from: &SourceSystem, item: &Value) -> Vec<ParsedRow> {
-    // Several systems have an IPPool or an IPClaim.
+    // Check the API group first, because several systems have a kind named `IPPool` or `IPClaim`.
     let version = string_at_path(item, &["apiVersion"]);
     if !version.is_empty() && !version.contains(from.api_group()) {
         return vec![skip_other_kind(item)];
@@ -44,12 +44,12 @@ pub(crate) fn parse_source_claims(from: &SourceSystem, item: &Value) -> Vec<Pars
         SourceSystem::Kubeslice => kubeslice::parse_kubeslice_claims(item),
         SourceSystem::Calico => calico::parse_calico_claims(item),
         SourceSystem::Whereabouts => whereabouts::parse_whereabouts_claims(item),
-        // A directory has no objects.
+        // host-local has a directory of files instead of Kubernetes objects, so there is nothing to parse here.
         SourceSystem::HostLocal { .. } => Vec::new(),
     }
 }
 
-/// A claim with these fields; empty ones are omitted.
+/// Builds the record of a claim for an exact block. An empty owner and labels with empty values are omitted.
 fn build_claim_record(name: &str, cidr: &str, owner: &str, labels: &[(&str, &str)]) -> Record {
     let labels = labels.iter().filter(|(_, value)| !value.is_empty());
     let labels: Map<String, Value> = labels
@@ -72,7 +72,7 @@ fn build_claim_record(name: &str, cidr: &str, owner: &str, labels: &[(&str, &str
     }
 }
 
-/// Skips an object of another kind.
+/// Returns the row for a Kubernetes object that is skipped because of its kind or API group.
 fn skip_other_kind(item: &Value) -> ParsedRow {
     let (kind, version) = (
         string_at_path(item, &["kind"]),
@@ -85,14 +85,14 @@ fn skip_other_kind(item: &Value) -> ParsedRow {
 }
 
 impl SourceSystem {
-    /// The part of its API group that is the same in all its releases.
+    /// The part of the system's Kubernetes API group that is the same in all of its releases.
     fn api_group(&self) -> &'static str {
         match self {
             Self::Milo => GROUP,
             Self::Kubeslice => "kubeslice.io/",
             Self::Calico => "projectcalico.org/",
             Self::Whereabouts => "whereabouts.cni.cncf.io/",
-            // A directory has none.
+            // host-local has no Kubernetes objects, and so no API group.
             Self::HostLocal { .. } => "",
         }
     }
@@ -109,13 +109,13 @@ impl SourceSystem {
     }
 }
 
-/// The string at that path; empty if there is none.
+/// Returns the string at a path of keys in a JSON value, or an empty string if there is none.
 fn string_at_path<'a>(item: &'a Value, path: &[&str]) -> &'a str {
     let at = path.iter().fold(item, |at, field| &at[*field]);
     at.as_str().unwrap_or_default()
 }
 
-/// Joins the parts that are not empty, the outermost first.
+/// Builds a claim's owner by joining the non-empty parts with `/`, as in `node/network/container`.
 fn join_owner_parts(parts: &[&str]) -> String {
     let parts: Vec<&str> = parts
         .iter()

@@ -11,17 +11,18 @@ use ctl_servers::source::{Includes, Location, from_bytes, readable, with_include
 pub(super) struct Directive {
     pub(super) at: Location,
     pub(super) keyword: String,
-    /// Without quotes and outer spaces. There is at least one.
+    /// The comma-separated values, without quotes and surrounding spaces. There is always at least one field.
     pub(super) fields: Vec<String>,
 }
 
 struct DirectiveReader<'a> {
     directory: &'a Path,
     includes: Includes,
-    /// dnsmasq reads a file only once, however often it is included.
+    /// The files that have been read. dnsmasq reads a file only once, however often it is included.
     seen: BTreeSet<PathBuf>,
     directives: Vec<Directive>,
-    /// From files of hosts or options, which dnsmasq reads after all others.
+    /// The directives from files of hosts or options (such as `dhcp-hostsfile`), which dnsmasq reads after all other
+    /// files.
     late: Vec<Directive>,
 }
 
@@ -57,7 +58,7 @@ pub(super) fn split_keyword(line: &str) -> Option<(&str, &str)> {
         .then_some((keyword, value))
 }
 
-/// Whether a trimmed line has at most a comment.
+/// Whether a trimmed line is empty or only a comment.
 pub(super) fn is_blank(line: &str) -> bool {
     line.is_empty() || line.starts_with('#')
 }
@@ -73,7 +74,8 @@ impl Directive {
 }
 
 impl DirectiveReader<'_> {
-    /// The lines of a file of hosts or options have an `implied` keyword.
+    /// Parses the directives of one file, and follows its includes. `implied` is the keyword of every line in a file of
+    /// hosts or options, whose lines have only values.
     fn read_text(
         &mut self,
         start: &Location,
@@ -150,7 +152,8 @@ impl DirectiveReader<'_> {
     }
 }
 
-/// The sorted names of the files that dnsmasq reads. A suffix with a leading `*` selects files, and any other excludes them.
+/// Lists the files of a directory that dnsmasq reads, sorted by name. A suffix with a leading `*` selects files, and
+/// any other suffix excludes files.
 fn list_files(directory: &Path, suffixes: &[String]) -> io::Result<Vec<String>> {
     let (wanted, unwanted): (Vec<_>, Vec<_>) = suffixes
         .iter()
@@ -173,14 +176,16 @@ fn list_files(directory: &Path, suffixes: &[String]) -> io::Result<Vec<String>> 
     Ok(names)
 }
 
-/// `None` if a quote is not closed. A `#` starts a comment only after a space, since it also precedes a port.
+/// Splits a directive's value at its commas. Returns `None` if a quote is not closed. A `#` starts a comment only after
+/// a space, because it also separates an address from a port.
 fn split_fields(value: &str) -> Option<Vec<String>> {
     let (mut fields, mut signs) = (vec![String::new()], value.chars());
     let (mut is_quoted, mut follows_space) = (false, false);
     while let Some(sign) = signs.next() {
         match (sign, is_quoted) {
             ('"', _) => is_quoted = !is_quoted,
-            // No value that is carried over can have an escaped character, so none is decoded.
+            // Keep an escape sequence undecoded, because no value that the import uses can contain an escaped
+            // character.
             ('\\', true) => fields.last_mut()?.extend([sign, signs.next()?]),
             ('#', false) if follows_space => break,
             (',', false) => fields.push(String::new()),
@@ -191,7 +196,7 @@ fn split_fields(value: &str) -> Option<Vec<String>> {
     (!is_quoted).then(|| fields.iter().map(|it| it.trim_ascii().to_owned()).collect())
 }
 
-/// The tag that a field tests. `net:` is the older spelling.
+/// Returns the tag of a field of the form `tag:NAME`, or of the older form `net:NAME`.
 pub(super) fn strip_condition(word: &str) -> Option<&str> {
     word.strip_prefix("tag:").or(word.strip_prefix("net:"))
 }

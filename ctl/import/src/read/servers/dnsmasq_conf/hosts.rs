@@ -66,7 +66,8 @@ impl ConfReader<'_> {
         for part in lost {
             self.omissions.add(at, &format!("{part} of dhcp-host"));
         }
-        // With a MAC address, `publish` would serve a host that dnsmasq ignores.
+        // Drop the MAC address of a host that dnsmasq ignores. If its claim had a MAC address, `ipamctl publish` would
+        // serve the host.
         mac.take_if(|_| is_ignored);
         for block in blocks {
             self.add_fixed_host(at, block, name, mac.clone());
@@ -129,7 +130,8 @@ impl ConfReader<'_> {
         if names.is_empty() || addresses.is_empty() {
             return Err(directive.invalid());
         }
-        // dnsmasq appends no domain here, so a short name can name the claim, but is not its DNS name.
+        // Prefer a name with a domain. dnsmasq appends no domain in `host-record`, so a short name can name the claim,
+        // but is not the claim's DNS name.
         let (name, source) = match names.iter().find(|it| it.contains('.')) {
             Some(full) => (*full, HostSource::AddressRecord),
             None => (names[0], HostSource::PointerRecord),
@@ -156,7 +158,7 @@ fn parse_block(word: &str) -> Option<Prefix> {
         .ok()
 }
 
-/// The hardware type may precede the address.
+/// Parses an Ethernet MAC address, which may have the hardware type as a prefix, as in `01-00:11:22:33:44:55`.
 fn parse_ethernet(word: &str) -> Option<String> {
     match word.split_once('-').unwrap_or(("1", word)) {
         ("1" | "01", address) => parse_mac(address).ok(),
@@ -166,6 +168,6 @@ fn parse_ethernet(word: &str) -> Option<String> {
 
 fn is_host_name(word: &str) -> bool {
     word.chars().all(|it| it.is_ascii_alphanumeric() || "-_.*".contains(it) || !it.is_ascii())
-        // After a stray character, an address must not pass for a name.
+        // Reject an IPv4 address with a stray character before or after it, which would otherwise pass for a host name.
         && !is_dotted_number(word.trim_matches(|it: char| !it.is_ascii_alphanumeric()))
 }

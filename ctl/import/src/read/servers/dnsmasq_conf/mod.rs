@@ -22,7 +22,7 @@ use self::ranges::{DhcpRange, parse_netmask};
 use super::omissions::Omissions;
 use crate::facts::servers::{ServerFacts, SubnetFact};
 
-/// The beginnings of the keywords by which a file is recognized.
+/// The keyword prefixes that identify a file as a dnsmasq configuration.
 const TYPICAL_KEYWORDS: [&str; 6] = [
     "dhcp-range",
     "dhcp-host",
@@ -37,11 +37,12 @@ struct ConfReader<'a> {
     facts: ServerFacts,
     omissions: Omissions,
     rules: OptionRules<'a>,
-    /// The indexes of the option lines that count for some range.
+    /// The indexes in `rules.lines` of the `dhcp-option` lines that apply to at least one range.
     selected: BTreeSet<usize>,
     default_domain: Option<OptionValue>,
     limited_domains: Vec<(Range, OptionValue)>,
-    /// dnsmasq offers itself as the name server only if it listens on port 53.
+    /// Whether the file sets `port` to a value other than 53. dnsmasq then does not offer itself to DHCP clients as
+    /// their name server.
     has_other_port: bool,
 }
 
@@ -49,9 +50,9 @@ pub(super) fn looks_like_dnsmasq_conf(head: &str) -> bool {
     let lines = head.lines().map(str::trim_ascii).filter(|it| !is_blank(it));
     let mut directives = lines.clone().filter_map(split_keyword);
     match lines.count() {
-        // The stock file has only comments.
+        // The default `dnsmasq.conf` has only comments, so recognize it by a commented-out directive.
         0 => head.contains("\n#dhcp-range="),
-        // A document that only quotes some directives is not a configuration.
+        // Require that most lines are directives, to rule out a document that only quotes a few.
         count => {
             directives.clone().count() * 2 > count
                 && directives.any(|(keyword, value)| {
@@ -61,7 +62,8 @@ pub(super) fn looks_like_dnsmasq_conf(head: &str) -> bool {
     }
 }
 
-/// Whether each line has the form of a directive. Without a typical keyword, that does not show that a file is dnsmasq's.
+/// Whether every line is blank, a comment, or has the form of a dnsmasq directive. This alone does not prove that the
+/// file is dnsmasq's, which takes a typical keyword.
 pub(crate) fn has_only_directives(head: &str) -> bool {
     let mut lines = head.lines().map(str::trim_ascii);
     !head.is_empty() && lines.all(|it| is_blank(it) || split_keyword(it).is_some())
@@ -98,7 +100,8 @@ pub(crate) fn read_dnsmasq_files(files: &[(&Path, &str)]) -> Result<ServerFacts,
     Ok(joined)
 }
 
-/// Reads the paths and byte texts of one server's files.
+/// Reads the configuration of one dnsmasq server. Each file is given as its path and its byte text, which has one
+/// `char` per byte.
 pub(super) fn read_dnsmasq_conf(files: &[(&Path, &str)]) -> Result<ServerFacts, String> {
     let directives = read_directives(files)?;
     let (mut reader, mut ranges, mut hosts) = (ConfReader::default(), Vec::new(), Vec::new());
@@ -106,7 +109,8 @@ pub(super) fn read_dnsmasq_conf(files: &[(&Path, &str)]) -> Result<ServerFacts, 
     for directive in &directives {
         match directive.keyword.as_str() {
             "dhcp-range" => ranges.extend(DhcpRange::parse(directive, &mut reader.omissions)?),
-            // Such a placeholder of `publish` stands for no host.
+            // Skip the placeholder that `ipamctl publish` writes for an address that has left a DHCP range. It is not a
+            // real host.
             "dhcp-host" if directive.fields[0].starts_with(FORMER_RANGE_PREFIX) => {}
             "dhcp-host" => hosts.push(directive),
             "host-record" => reader.read_host_record(directive)?,
@@ -131,7 +135,8 @@ fn only_interface(directives: &[Directive]) -> Option<&str> {
             .flat_map(Directive::words)
     };
     let mut names: BTreeSet<&str> = words("interface").filter(|it| *it != "lo").collect();
-    // An address may belong to another interface.
+    // A `listen-address` other than loopback may belong to another interface, so the named interface may not be the
+    // only one.
     let has_no_other =
         words("listen-address").all(|it| it.parse().is_ok_and(|it: Address| it.is_loopback()));
     names
@@ -143,7 +148,7 @@ impl<'a> ConfReader<'a> {
     fn read_setting(&mut self, directive: &'a Directive) -> Result<(), String> {
         let (at, keyword) = (&directive.at, directive.keyword.as_str());
         for field in &directive.fields {
-            // In `server` and `address`, domains between slashes precede the address.
+            // In `server=/DOMAIN/ADDRESS` and `address=/DOMAIN/ADDRESS`, scan only the part after the last slash.
             let address = field.rsplit('/').next().filter(|_| field.starts_with('/'));
             self.facts.add_mentions_at(at, address.unwrap_or(field));
         }
@@ -169,7 +174,7 @@ impl<'a> ConfReader<'a> {
         let words = directive.words();
         let addresses = match words[1..] {
             [only] | [only, "local"] => match only.split_once('/') {
-                // dnsmasq ignores host bits.
+                // Accept a CIDR with host bits set, because dnsmasq ignores those bits.
                 Some((address, length)) => Option::zip(address.parse().ok(), length.parse().ok())
                     .and_then(|(address, length)| Prefix::around(address, length))
                     .map(Range::from),
@@ -195,7 +200,8 @@ impl<'a> ConfReader<'a> {
             .or(self.default_domain.as_ref())
     }
 
-    /// A subnet gets the options of its first range that is open to all clients.
+    /// Adds the subnets of the `dhcp-range` lines to the facts. A subnet with several ranges gets the options of the
+    /// first range that is open to all clients.
     fn add_subnets(&mut self, ranges: &mut [DhcpRange<'a>]) {
         ranges.sort_by_key(|it| (!it.is_dynamic, !it.conditions.is_empty()));
         let stated: Vec<Prefix> = ranges.iter().filter_map(|it| it.subnet).collect();
@@ -275,7 +281,8 @@ impl<'a> ConfReader<'a> {
         options
     }
 
-    /// Lists the option lines that the pools do not express in full. Every router keeps its address.
+    /// Records as omissions the `dhcp-option` lines that the pools cannot fully express. It also adds every router in
+    /// those options as a host, so that the router's address stays in use.
     fn list_options(&mut self, ranges: &[DhcpRange<'_>]) {
         let range_tags: BTreeSet<&str> = ranges.iter().filter_map(|it| it.tag).collect();
         for (index, line) in self.rules.lines.iter().enumerate() {

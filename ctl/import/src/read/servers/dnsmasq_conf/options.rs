@@ -16,12 +16,13 @@ pub(super) const NETMASK_OPTION: u8 = 1;
 #[derive(Debug)]
 pub(super) struct OptionLine<'a> {
     pub(super) at: &'a Location,
-    /// Its keyword with the option's name or number.
+    /// The directive's keyword and the option's name or number, for messages, such as `dhcp-option option:router`.
     pub(super) title: String,
     pub(super) conditions: Vec<&'a str>,
-    /// `None` for IPv6, inside another option, and for names that mean nothing to a pool.
+    /// The DHCP option's number. `None` for an IPv6 option, for an option inside another option, and for a name that
+    /// means nothing to a pool.
     pub(super) number: Option<u8>,
-    /// Without any, the line turns off dnsmasq's default.
+    /// The option's values. A line without values turns off dnsmasq's default for the option.
     pub(super) values: Vec<&'a str>,
     pub(super) is_forced: bool,
 }
@@ -32,11 +33,12 @@ pub(super) struct OptionRules<'a> {
     pub(super) lines: Vec<OptionLine<'a>>,
     /// The fields of each `tag-if`.
     pub(super) derived_tags: Vec<Vec<&'a str>>,
-    /// Each request has the name of its interface as a tag.
+    /// The name of the interface, if dnsmasq listens on only one. dnsmasq tags each request with its interface's name,
+    /// so all clients then have this tag.
     pub(super) only_interface: Option<&'a str>,
 }
 
-/// The later kinds win.
+/// How a `dhcp-option` line matches a client. If several lines set one option, the variant that is declared later wins.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Precedence {
     Untagged,
@@ -79,7 +81,7 @@ impl<'a> OptionLine<'a> {
             .find(|it| Some(*it as u8) == self.number)
     }
 
-    /// `None` if no pool can have it.
+    /// Returns the line's option and value as a pool setting, or `None` if a pool cannot express them.
     pub(super) fn setting(&self) -> Option<(OptionCode, OptionValue)> {
         let code = self.code()?;
         let value = match (code, &self.values[..]) {
@@ -88,7 +90,7 @@ impl<'a> OptionLine<'a> {
                 let bytes = hex.split(':').map(|it| u8::from_str_radix(it, 16).ok());
                 code.parse_bytes(&bytes.collect::<Option<Vec<_>>>()?)
             }
-            // The suffix asks for two bytes.
+            // Strip the suffix `s`, which only tells dnsmasq to send the number as two bytes.
             (OptionCode::Mtu, [number]) => code.parse_list(number.trim_end_matches('s')),
             (OptionCode::Routes, values) => {
                 let routes: Vec<_> = values.chunks(2).map(|it| it.join("-")).collect();
@@ -99,14 +101,15 @@ impl<'a> OptionLine<'a> {
         Some((code, value?))
     }
 
-    /// In a list of addresses, 0.0.0.0 stands for dnsmasq's own.
+    /// Whether the option's list of addresses includes 0.0.0.0, which stands for dnsmasq's own address.
     pub(super) fn has_own_address(&self) -> bool {
         matches!(self.setting(), Some((_, OptionValue::Addresses(all))) if all.contains(&Ipv4Addr::UNSPECIFIED))
     }
 }
 
 impl<'a> OptionRules<'a> {
-    /// For each option number, the index of the line that counts. Of equal lines that is the last.
+    /// Maps each option number to the index of the `dhcp-option` line that applies to `range`. Among lines of equal
+    /// precedence, the last line wins.
     pub(super) fn select(&self, range: &DhcpRange<'a>) -> BTreeMap<u8, usize> {
         let required = range
             .conditions
@@ -149,7 +152,7 @@ impl<'a> OptionRules<'a> {
     }
 }
 
-/// The tag that a condition rules out. `#` is the older spelling.
+/// Returns the tag of a negated condition, which is written `!TAG` or, in the older spelling, `#TAG`.
 pub(super) fn negated(condition: &str) -> Option<&str> {
     condition.strip_prefix(['!', '#'])
 }

@@ -15,19 +15,19 @@ const IPV6_LENGTH_DEFAULT: u8 = 64;
 #[derive(Debug)]
 pub(super) struct DhcpRange<'a> {
     pub(super) at: &'a Location,
-    /// The tag that its clients get.
+    /// The tag that dnsmasq sets on the clients of this range.
     pub(super) tag: Option<&'a str>,
-    /// The tags that its clients must have or lack.
+    /// The tags that a client must have or lack to get an address from this range.
     pub(super) conditions: Vec<&'a str>,
     pub(super) addresses: Range,
-    /// If not, the line only declares a subnet.
+    /// Whether dnsmasq leases the range's addresses. If false, the line only declares a subnet.
     pub(super) is_dynamic: bool,
-    /// `None` if dnsmasq takes the mask from an interface.
+    /// The subnet of the range. `None` if the line has no mask, so that dnsmasq takes the mask from an interface.
     pub(super) subnet: Option<Prefix>,
 }
 
 impl<'a> DhcpRange<'a> {
-    /// `None` if the line names no subnet that dnsmasq serves.
+    /// Parses a `dhcp-range` line. Returns `None` if the line names no subnet that dnsmasq serves.
     pub(super) fn parse(
         directive: &'a Directive,
         omissions: &mut Omissions,
@@ -79,7 +79,8 @@ impl<'a> DhcpRange<'a> {
         let end = end
             .filter(|it| it.is_ipv4() == first.is_ipv4())
             .ok_or_else(invalid)?;
-        // Without its last address, the range would reach up to its mask.
+        // Refuse an end that starts with 255. The line must have omitted the range's last address, so this value is the
+        // netmask.
         if matches!(end, Address::V4(it) if it.octets()[0] == u8::MAX) {
             return Err(invalid());
         }
@@ -113,7 +114,8 @@ impl<'a> DhcpRange<'a> {
     }
 }
 
-/// Takes the tag that is set, the tags that are tested, and the first address.
+/// Parses the first fields of a `dhcp-range` line. Returns the tag that the line sets, the tags that it tests, and its
+/// first address.
 fn parse_start<'a>(
     words: impl Iterator<Item = &'a str>,
 ) -> Option<(Option<&'a str>, Vec<&'a str>, Address)> {
@@ -144,12 +146,12 @@ pub(super) fn is_lease_time(word: &str) -> bool {
     word == "infinite" || number.unwrap_or(word).trim_end().parse::<u64>().is_ok()
 }
 
-/// Such a word is meant as an IPv4 address, even if it is not a valid one.
+/// Whether a word has only digits and dots, and so is meant as an IPv4 address, even if it is not a valid address.
 pub(super) fn is_dotted_number(word: &str) -> bool {
     word.contains('.') && word.chars().all(|it| it == '.' || it.is_ascii_digit())
 }
 
-/// dnsmasq completes such an address from an interface.
+/// Whether the network part of an address is zero, as in `::10`. dnsmasq takes that part from an interface.
 pub(super) fn lacks_network(address: Address) -> bool {
     match address {
         Address::V4(address) => address.is_unspecified(),

@@ -9,14 +9,14 @@ use quick_xml::escape::unescape;
 use quick_xml::events::Event;
 
 const NESTING_MAX: usize = 64;
-/// Bounds the memory. A lease has about twelve elements.
+/// The maximum number of XML elements in a file, which bounds memory use. A DHCP lease takes about twelve elements.
 const ELEMENTS_MAX: usize = 8_000_000;
 
 #[derive(Debug)]
 pub(super) struct Element {
     pub(super) at: Location,
     pub(super) name: String,
-    /// Without outer spaces.
+    /// The text inside the element, without leading and trailing whitespace.
     pub(super) text: String,
     pub(super) children: Vec<Element>,
 }
@@ -34,7 +34,7 @@ pub(super) fn root_name(head: &str) -> Option<String> {
     }
 }
 
-/// The root elements. Files that were joined have several.
+/// Parses an XML text, and returns its root elements. There are several if the user has concatenated files.
 pub(super) fn parse_roots(path: &Path, text: &str) -> Result<Vec<Element>, String> {
     let (mut reader, mut at) = (Reader::from_str(text), Location::start_of(path));
     reader.config_mut().expand_empty_elements = true;
@@ -76,7 +76,8 @@ pub(super) fn parse_roots(path: &Path, text: &str) -> Result<Vec<Element>, Strin
             (Event::CData(text), Some(element)) => element.text.push_str(&text),
             (Event::GeneralRef(name), Some(element)) => match unescape(&format!("&{};", &*name)) {
                 Ok(text) => element.text.push_str(&text),
-                // Some clients end their host name with a zero byte.
+                // Drop an invalid character reference instead of failing, because some DHCP clients end their host name
+                // with a zero byte.
                 Err(_) if name.is_char_ref() => {}
                 Err(_) => return Err(format!("{at}: it has an unknown XML entity")),
             },
@@ -98,12 +99,12 @@ impl Element {
         self.children.iter().filter(move |it| it.name == name)
     }
 
-    /// The members of a list, such as `Scopes`.
+    /// The elements inside the child named `list`, such as each `Scope` in `Scopes`.
     pub(super) fn items(&self, list: &'static str) -> impl Iterator<Item = &Self> {
         self.named(list).flat_map(|it| &it.children)
     }
 
-    /// The text of a child; empty if there is none.
+    /// The text of the first child element with this name, or empty if there is no such child.
     pub(super) fn field(&self, name: &'static str) -> &str {
         self.named(name).next().map_or("", |it| &it.text)
     }

@@ -20,9 +20,10 @@ use super::omissions::{HOST_NAME_RULE, Omissions};
 use crate::facts::servers::{HostFact, HostSource, ServerFacts, SubnetFact};
 use crate::text::address::parse_length_or_netmask;
 
-/// Windows has no other length.
+/// The prefix length of every IPv6 scope. Windows supports no other length.
 const IPV6_SCOPE_LENGTH: u8 = 64;
-/// Classes and definitions have an effect only through the options and policies that use them.
+/// The children of the elements `IPv4` and `IPv6` that are not reported as omissions. `Classes` and `OptionDefinitions`
+/// are not read, but have an effect only through the options and policies that use them.
 const SERVER_FIELDS: &[&str] = &["Scopes", "OptionValues", "Classes", "OptionDefinitions"];
 const SCOPE_FIELDS: &[&str] = &[
     "ScopeId",
@@ -102,7 +103,8 @@ impl ExportReader {
         }
         let first_host = self.facts.hosts.len();
         self.read_hosts(scope)?;
-        // `publish` must not start to serve such a scope, but its clients may still have their addresses.
+        // Reserve the range of an inactive scope, and drop its hosts' MAC addresses. `ipamctl publish` must not start
+        // to serve the scope, but its clients may still have their addresses.
         if scope.field("State").eq_ignore_ascii_case("Inactive") {
             excluded.append(&mut subnet.ranges);
             for (_, host) in &mut self.facts.hosts[first_host..] {
@@ -152,10 +154,11 @@ impl ExportReader {
         for entry in scope.items("Leases") {
             let address = entry.parse("IPAddress")?;
             match entry.field("AddressState") {
-                // Windows lists each reservation as a lease too.
+                // Skip the lease of a reserved address, because Windows lists each reservation as a lease too.
                 _ if fixed.contains(&address) => {}
                 "Expired" => self.facts.mentions.push((address, entry.at.clone())),
-                // An unknown device has answered at this address. The lease's name is `BAD_ADDRESS`.
+                // `Declined` means that an unknown device has answered at this address. Record it without the lease's
+                // name, which is `BAD_ADDRESS`.
                 "Declined" => self
                     .facts
                     .hosts
@@ -203,7 +206,7 @@ impl ExportReader {
         Ok(())
     }
 
-    /// Lists the children that are not `known` and have some effect.
+    /// Records each child of `parent` as an omission, unless the child is in `known` or has its default value.
     fn skip_others(&mut self, parent: &Element, known: &[&str]) {
         for child in &parent.children {
             if !known.contains(&child.name.as_str()) && !is_default(child) {
@@ -215,20 +218,21 @@ impl ExportReader {
         }
     }
 
-    /// Routers keep their addresses, even if only a policy names them. Other addresses count as mentioned.
+    /// Records the addresses in an element and its descendants. A router becomes a host, even if only a policy names
+    /// it. Other addresses are only recorded as mentions.
     fn note_addresses(&mut self, element: &Element) {
         if let Some((code, value)) = decode_option(element) {
             self.facts.add_routers(&element.at, code, &value);
         }
         self.facts.add_mentions_at(&element.at, &element.text);
-        // The ranges of a policy are parts of its scope's range.
+        // Skip a policy's `IPRanges`, which are only parts of the scope's own range.
         for child in element.children.iter().filter(|it| it.name != "IPRanges") {
             self.note_addresses(child);
         }
     }
 }
 
-/// The subnet, and the addresses that the server may lease if none is excluded.
+/// Returns a DHCP scope's subnet, and the ranges that the server may lease before exclusions are applied.
 fn parse_scope_addresses(scope: &Element, family: Family) -> Result<(Prefix, Vec<Range>), String> {
     if family == Family::IPv6 {
         let prefix = Prefix::new(scope.parse("Prefix")?, IPV6_SCOPE_LENGTH)
@@ -261,7 +265,8 @@ fn parse_range(element: &Element, subnet: Prefix) -> Result<Range, String> {
     }
 }
 
-/// Every export has these settings, so a list of them would hide the others.
+/// Whether a setting is empty or has its default value. Every export has such settings, so reporting them would bury
+/// the omissions that matter.
 fn is_default(element: &Element) -> bool {
     match (element.name.as_str(), element.text.as_str()) {
         (_, "") => element.children.iter().all(is_default),

@@ -1,5 +1,5 @@
-//! Accounts for every item that the scanner has found: it becomes a pool, a claim, a gateway or a reservation, or it is skipped
-//! with a reason. Any other item stops the import.
+//! Accounts for every item (address, range or network) that the scanner has found in the files. Each item becomes a
+//! pool, a claim, a gateway or a reservation, or is skipped with a reason. Any other item stops the import.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -22,10 +22,10 @@ use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::scanner::{AddressOccurrence, ScannedAddresses, scan_address_tokens};
 use crate::text::address::{self, AddressItem, AddressSpan};
 
-/// The maximum number of items that a message names.
+/// The maximum number of addresses or networks that a message lists as examples.
 const EXAMPLES_MAX: usize = 5;
 
-/// What becomes of one item that the scanner has found.
+/// What the import does with an address, range or network that the scanner has found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum AddressOutcome {
     Pool,
@@ -33,21 +33,22 @@ enum AddressOutcome {
     Gateway,
     Reservation,
     DhcpRange,
-    /// The item is in no pool, so its row will be refused.
+    /// The address is in no pool, so its row will be refused.
     WithoutPool,
-    /// The item is in a field of ipamd's own format, whose reader checks it.
+    /// The address is in a field of ipamd's own format, whose reader checks it.
     Native,
     Skipped(SkipReason),
     /// The item is a network that would not become a pool. The fields are the indexes of its table and its column.
     Dropped(usize, usize),
-    /// No reader has seen the item.
+    /// The scanner has found the address in the file, but no reader has seen it. This stops the import.
     Unread,
 }
 
-/// For each outcome, the number of its items, and the first few items as examples.
+/// For each outcome, the number of scanned addresses, ranges and networks that have it, and the first few as examples.
 type OutcomeGroups = BTreeMap<AddressOutcome, (usize, Vec<(SourceLine, AddressSpan)>)>;
 
-/// An item's file, its place in the file, the item, and its outcome if a row has received it.
+/// A scanned address, range or network: its file, its place in the file, its value, and its outcome if a row imports
+/// it.
 type CountedItem<'a> = (
     &'a Arc<str>,
     AddressOccurrence,
@@ -55,7 +56,8 @@ type CountedItem<'a> = (
     Option<AddressOutcome>,
 );
 
-/// The results for all items of an import.
+/// The result of accounting for all scanned addresses: summary lines, the skipped addresses, and the errors that stop
+/// the import.
 #[derive(Debug, Default)]
 pub(crate) struct AddressOutcomeReport {
     pub(crate) summary: Vec<String>,
@@ -63,7 +65,7 @@ pub(crate) struct AddressOutcomeReport {
     pub(crate) fatal_errors: Vec<String>,
 }
 
-/// The addresses that the rows have received, in any space.
+/// The addresses and pools that the rows import, in all spaces together.
 #[derive(Debug, Default)]
 struct ImportedAddresses {
     /// For each address, an index into `outcomes`.
@@ -75,7 +77,8 @@ struct ImportedAddresses {
     ranges: HashMap<AddressSpan, AddressOutcome>,
 }
 
-/// Finds the outcome of every scanned item. The report lists each skipped item only if `lists_skipped` is set.
+/// Finds out what the import does with each address, range and network that the scanner has found. The report lists the
+/// skipped ones individually only if `lists_skipped` is set.
 pub(crate) fn account_for_addresses(
     assignment: &Assignment,
     scanned: &[ScannedAddresses],
@@ -103,7 +106,8 @@ pub(crate) fn account_for_addresses(
     let mut groups: OutcomeGroups = BTreeMap::new();
     for (file, one, item, outcome) in items {
         let span = item.span();
-        // A reader may have understood only the start of a range.
+        // Count a range as explained only if its last address is explained too, because a reader may have understood
+        // only its start.
         let is_seen = !matches!(item, AddressItem::Range(..)) || explained.contains_key(&span.last);
         let outcome = outcome.or(explained.get(&span.first).copied().filter(|_| is_seen));
         let outcome = outcome.unwrap_or(if one.is_comment {
@@ -138,14 +142,14 @@ pub(crate) fn account_for_addresses(
     account
 }
 
-/// Returns each item of the scanner once. It adds the items of rows that the scanner cannot see: completed last octets, ranges
-/// whose ends are in two cells, and repetitions of an address in other spaces.
+/// Returns each scanned address, range and network once. It adds what the rows import but the scanner cannot see:
+/// completed last octets, ranges whose ends are in two cells, and repetitions of an address in other spaces.
 fn distinct_items<'a>(
     entries: &'a Entries,
     scanned: &'a [ScannedAddresses],
     ledger: &ImportedAddresses,
 ) -> Vec<CountedItem<'a>> {
-    // `seen` says for each span so far whether a row has it.
+    // `seen` maps each range of addresses that was found so far to whether a row imports it.
     let (mut items, mut seen) = (Vec::new(), HashMap::new());
     for (file, one) in scanned
         .iter()
@@ -279,8 +283,8 @@ fn imported_addresses(entries: &Entries, pools: &ImportPoolIndex) -> ImportedAdd
     ledger
 }
 
-/// Returns why each `open` address is not imported, judged from the cells that have it. An address is open if no row has received
-/// it.
+/// Explains why each address in `open`, which no row imports, is left out. The explanation comes from the cells that
+/// contain the address.
 fn explain_unimported(
     entries: &Entries,
     open: &HashSet<Address>,
@@ -334,7 +338,8 @@ fn explain_unimported(
             }
         }
     }
-    // Text without an address explains none.
+    // Explain the addresses in text that a reader or the mapping leaves out. Skip the text outside the tables: it was
+    // kept as text without addresses, so it explains no address.
     for grid in entries
         .tables
         .ignored
@@ -373,7 +378,8 @@ fn explain_unimported(
     explained
 }
 
-/// The outcome of all items in a cell, if the row is skipped or the column's field decides the outcome.
+/// The outcome of all addresses in a cell, if the row is skipped or the column's field decides the outcome. Otherwise
+/// `None`.
 fn outcome_by_column(
     entries: &Entries,
     table: &ClassifiedTable,
@@ -387,7 +393,8 @@ fn outcome_by_column(
     }
     Some(AddressOutcome::Skipped(
         match (unused, column.map(|one| (&one.meaning, one.is_literal))) {
-            // An invalid row already stops the import with its own message.
+            // Count the addresses of an invalid row as unused too, because that row already stops the import with its
+            // own message.
             (Some(RowSkipReason::Free(_) | RowSkipReason::Invalid(_)), _)
                 if table.native.is_none() =>
             {
@@ -421,8 +428,8 @@ fn is_network_row(entries: &Entries, table: &ClassifiedTable, row: usize) -> boo
         .is_some_and(|it| it.role == AddressRole::Network)
 }
 
-/// Why an item is skipped, or `None` if the item is a network that belongs to no pool or row and would be lost. The coverage check
-/// decides whether a skipped item inside a pool may stay free.
+/// Returns why an address, range or network in a cell is skipped, or `None` if it is a network that belongs to no pool
+/// or row and would be lost. The coverage check decides whether a skipped address inside a pool may stay free.
 fn skip_reason(
     entries: &Entries,
     table: &ClassifiedTable,

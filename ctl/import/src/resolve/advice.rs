@@ -14,8 +14,8 @@ impl ClassifiedTable {
         let Some(at) = self.mapping.place(line) else {
             return format!("--column '{}={field}'", self.grid.flag_name(column));
         };
-        // `--column` implies `literal`, which drops the precautions. A mapping must state it wherever the field alone would not
-        // help.
+        // Decide whether the advice must add `literal = true`, which turns off the precautions for a column. `--column`
+        // implies it, but a mapping must state it wherever the field alone would not help.
         let needs_literal = field != "ignore"
             && field.parse().is_ok_and(|it: Field| {
                 let has_words = self
@@ -43,7 +43,8 @@ impl ClassifiedTable {
         }
     }
 
-    /// A clause that tells the user how to leave out the rows in these lines. It is empty if no mapping can describe the table.
+    /// Returns a clause for an error message that tells the user how to skip the rows in `lines`. The clause is empty
+    /// if no mapping can describe the table.
     pub(super) fn skipping_advice(&self, lines: &[u64]) -> String {
         if self.mapping.file.is_empty() {
             return self
@@ -82,7 +83,8 @@ impl ClassifiedTable {
         Some(&self.mapping.columns[found.ok()?])
     }
 
-    /// The setting that leaves the addresses in a column free. A column of text keeps its field, and any other column is ignored.
+    /// Returns the flag or mapping setting that makes the import leave a column's addresses free. It keeps the field of
+    /// a text column, and sets any other column to `ignore`.
     pub(super) fn setting_without_addresses(&self, column: usize) -> String {
         let kept = self.mapped_column(column).map(|it| &it.field).filter(|it| {
             self.native.is_none()
@@ -100,7 +102,7 @@ impl ClassifiedTable {
         ))
     }
 
-    /// The advice for a fault that the rows in these lines share.
+    /// Returns advice on how to fix `fault`, which all rows in `lines` have.
     pub(super) fn fault_advice(&self, fault: &RowFault, lines: &[u64]) -> String {
         let (skip, at) = (
             self.skipping_advice(lines),

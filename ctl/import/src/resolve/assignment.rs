@@ -1,4 +1,4 @@
-//! The second phase: decides which entry gets each address.
+//! The second phase of resolving tables: where several rows have the same address, decides which row's entry gets it.
 
 use std::collections::{HashMap, HashSet};
 
@@ -18,7 +18,8 @@ use crate::grid::TableSource;
 use crate::inventory::pools::ImportPoolIndex;
 use crate::text::address;
 
-/// The entries, each with its final disposition, and the entry that gets each address.
+/// The result of assigning addresses: all entries, each marked as imported or not, and the entry that gets each
+/// address.
 #[derive(Debug, Default)]
 pub(crate) struct Assignment {
     pub(super) entries: Entries,
@@ -33,7 +34,7 @@ impl Assignment {
         &self.entries.tables
     }
 
-    /// See [`ImportTables::written_mapping`].
+    /// Returns the text of a mapping that describes the tables; see [`ImportTables::written_mapping`].
     pub(crate) fn written_mapping(&mut self, file: &str) -> String {
         self.entries.tables.written_mapping(file)
     }
@@ -68,7 +69,8 @@ pub(crate) fn assign_addresses(
             listed_free.assign_gaps(entry.space, entry.span, 0);
         }
     }
-    // The first entry of each network and of each range. Unlike hosts, they repeat an entry only if all addresses are equal.
+    // The index of the first entry of each network and of each range. Unlike a host, a network or range repeats an
+    // earlier entry only if all of their addresses are equal.
     let (mut networks, mut ranges) = (HashMap::new(), HashMap::new());
     for (at, entry) in (0..)
         .zip(&mut entries.all)
@@ -112,7 +114,8 @@ pub(crate) fn assign_addresses(
 
 /// The indexes of the entries, in the order in which the entries may take their addresses.
 fn order_of_precedence(entries: &Entries, pools: &ImportPoolIndex) -> Vec<u32> {
-    // The DHCP ranges. Another row may repeat such a range without calling it a DHCP range.
+    // Collect the addresses of the DHCP ranges, because another row may repeat such a range without calling it a DHCP
+    // range.
     let dynamic: HashSet<_> = entries
         .all
         .iter()
@@ -120,7 +123,8 @@ fn order_of_precedence(entries: &Entries, pools: &ImportPoolIndex) -> Vec<u32> {
         .map(|it| (it.space, it.span))
         .collect();
     let mut order: Vec<u32> = (0..to_u32_index(entries.all.len())).collect();
-    // A narrow range goes before a wide one. In a DHCP range, a listed host goes before a lease.
+    // Sort so that a narrow range takes its addresses before a wide range. Inside a DHCP range, a listed host goes
+    // before a DHCP lease.
     order.sort_by_cached_key(|at| {
         let entry = &entries.all[*at as usize];
         let is_host_in_range =
@@ -143,7 +147,7 @@ fn order_of_precedence(entries: &Entries, pools: &ImportPoolIndex) -> Vec<u32> {
     order
 }
 
-/// The disposition of an entry if no other entry has its addresses.
+/// Decides from an entry's role and pool whether the entry is imported, assuming that no other entry has its addresses.
 fn disposition_by_pool(
     entries: &Entries,
     entry: &AddressEntry,
@@ -162,7 +166,8 @@ fn disposition_by_pool(
         {
             EntryDisposition::Outside
         }
-        // A sentence that names the block of a pool does not reserve that block.
+        // Drop a reservation that comes from a sentence and covers a whole pool. The sentence only names the pool's
+        // block.
         AddressRole::Reserved
             if entry.span == entry.block().into()
                 && pools
@@ -177,7 +182,8 @@ fn disposition_by_pool(
         {
             EntryDisposition::Dropped
         }
-        // A reservation that is the subject of its row needs a pool, as a host does. The plan refuses the row if there is none.
+        // Import a reservation that is the subject of its row even if it is in no pool. Like a host, it needs a pool,
+        // so the plan then refuses the row.
         AddressRole::Reserved
             if !entry.is_secondary
                 && grid.origin == TableSource::Sheet
@@ -202,7 +208,8 @@ fn disposition_by_pool(
         {
             EntryDisposition::Dropped
         }
-        // Two addresses of one pool in a row may be the ends of a range, unless nothing lies between them.
+        // Drop a further address in the same pool as another address of its row, because the two may be the ends of a
+        // range. Adjacent addresses are fine, since nothing lies between them.
         AddressRole::Extra if !entries.is_further_interface(entry) => {
             let mut others = entries.of_row(entry.row).iter().filter(|other| {
                 other.column != entry.column

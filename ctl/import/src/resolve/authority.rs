@@ -69,7 +69,7 @@ pub(super) fn may_stay_leasable(
         || (entries.tables.task == Task::Recover && origin.authority == Authority::Sighting)
 }
 
-/// Whether an entry is a lease, a dynamic range, or an end of one such as "DHCP start".
+/// Whether an entry is a DHCP lease, a dynamic range, or an end of a dynamic range, such as a row "DHCP start".
 pub(super) fn is_for_dhcp_clients(
     entries: &Entries,
     entry: &AddressEntry,
@@ -89,11 +89,13 @@ pub(super) fn is_for_dhcp_clients(
     }
     let (cells, column) = (table.cells(row), entry.column as usize);
     let is_range = entry.span.first != entry.span.last;
-    // A single host counts only if its row marks an end of a range. In any other row, a cell "DHCP" may be the host's role.
+    // A single host belongs to a dynamic range only if its row marks an end of a range. In any other row, a cell "DHCP"
+    // may be the host's role.
     let is_range_bound = range_bound_named_in_text(&cells).is_some();
     let may_be_dynamic = match entry.role {
         AddressRole::Host => is_range_bound,
-        // Kea writes a range of one address as `A-A`.
+        // Accept a single address as a range only if the cell has it twice, because Kea writes a range of one address
+        // as `A-A`.
         AddressRole::Range | AddressRole::Reserved => {
             is_range || cells.at(column).matches(&entry.span.to_string()).count() == 2
         }
@@ -118,7 +120,8 @@ pub(super) fn is_in_own_column(entries: &Entries, entry: &AddressEntry) -> bool 
     entries.of_row(entry.row)[0].column == entry.column
 }
 
-/// Whether a row among leases is a fixed host. Windows writes `ActiveReservation` or `Reservation (active)`.
+/// Whether a row in a table of DHCP leases is really a DHCP reservation. Windows marks those as `ActiveReservation` or
+/// `Reservation (active)`.
 fn is_dhcp_reservation(cells: &RowCells<'_>) -> bool {
     let name = cells.table.row_name(cells.row);
     let mut texts = cells.non_empty().filter(|(_, cell)| *cell != name);

@@ -38,7 +38,7 @@ pub(super) fn row_addresses(cells: &RowCells<'_>) -> RowAddresses {
     };
     let read = read_row_addresses(cells, &mut record);
     if let Err(reason) = read.and_then(|()| require_well_formed_addresses(cells)) {
-        // A row that says it is free needs no valid address.
+        // If the row says that it is free, skip it instead of refusing it, because it needs no valid address.
         let free = reason_row_is_unused(cells, false).map(RowSkipReason::Free);
         record.spans.clear();
         record.skip_reason = Some(free.unwrap_or(RowSkipReason::Invalid(reason)));
@@ -71,7 +71,7 @@ fn read_row_addresses(cells: &RowCells<'_>, record: &mut RowAddresses) -> Result
         }
         (_, Some(reason)) => Some(RowSkipReason::Free(reason)),
         (None, None) => Some(RowSkipReason::Skipped(SkipReason::NoAddress)),
-        // `0.0.0.0/0` is a placeholder or a default route, and not a network to import.
+        // Skip a row for `0.0.0.0/0`, which is a placeholder or a default route, and not a network to import.
         (Some(own), None)
             if cells.table.is_hand_written()
                 && own.span.smallest_enclosing_block().length() == 0 =>
@@ -124,7 +124,7 @@ fn read_own_addresses(
     let (column, around) = own_network(cells).unzip();
     let around = around.flatten();
     read_primary_addresses(cells, around, parts)?;
-    // A row with a parent and no other network is about the parent.
+    // If the row has no other addresses, read its network cell, or else its parent cell, as the subject of the row.
     let parent = cells
         .with_meaning(&ColumnMeaning::Parent)
         .next()
@@ -219,7 +219,8 @@ fn read_primary_addresses(
         let cell = text.as_deref().unwrap_or(cell);
         let items = match nth {
             0 => cells.parse_addresses(column, &address::expand_listed_octets(cell), true)?,
-            // A further cell that cannot be parsed becomes a label, and the coverage check searches it for addresses.
+            // Ignore a parse error in a further address column. That cell becomes a label, and the coverage check
+            // searches it for addresses.
             _ => cells
                 .parse_addresses(column, cell, false)
                 .unwrap_or_default(),
@@ -367,7 +368,8 @@ fn read_gateways(
     for (column, cell) in cells.with_meaning(&ColumnMeaning::Gateway) {
         let is_mark = is_yes(cell) && own.is_some_and(|own| own.role == AddressRole::Host);
         let text = address::complete_partial_address(cell, around.filter(|_| !is_mark));
-        // `10.0.0.1 (HSRP .2 .3)` names the routers behind a virtual gateway.
+        // Complete last octets from the first address in the cell. In `10.0.0.1 (HSRP .2 .3)`, they are the routers
+        // behind a virtual gateway.
         let written = address::scan_for_addresses(&text).items;
         let near = written
             .first()
@@ -381,7 +383,7 @@ fn read_gateways(
         if let [AddressItem::Host(_, Some(subnet))] = items[..]
             && !address::has_pair_shorthand(cell, items[0].span().first)
         {
-            // `10.0.0.1/24` also says which subnet the row's host is in.
+            // A gateway with a length, such as `10.0.0.1/24`, also gives the row's hosts their subnet.
             let hosts = parts
                 .iter_mut()
                 .filter(|it| it.role == AddressRole::Host && !subnet.is_single());
@@ -399,7 +401,7 @@ fn read_gateways(
             .iter()
             .map(|item| AddressSpan::single(item.span().first))
             .collect();
-        // phpIPAM marks the row of the gateway.
+        // If the gateway cell says "yes", the row's own host is the gateway. phpIPAM marks a gateway in this way.
         spans.extend(
             own.filter(|own| own.role == AddressRole::Host && is_yes(cell))
                 .map(|own| own.span),
@@ -438,7 +440,8 @@ fn read_reserved_ranges(
         let items = if source.usage == Usage::Dhcp
             && address::scan_for_addresses(cell).items.is_empty()
         {
-            // Last octets among words, as in `leased (.80 - .180)`, are unambiguous only in a /24 or smaller network.
+            // Complete last octets among words, as in `leased (.80 - .180)`, only in a /24 or smaller network, where
+            // they are unambiguous.
             let near = around.filter(|it| it.length() >= 24).map(Prefix::first);
             cells.parse_addresses(column, &address::expand_octet_shorthand(cell, near), false)?
         } else if source.is_literal && source.usage != Usage::Dhcp {
@@ -457,7 +460,7 @@ fn read_reserved_ranges(
         for item in items {
             let part = item_to_row_span(item, column, cells.column(column));
             let (role, span) = (AddressRole::Reserved, item.span());
-            // A range that leaves its subnet is probably a route, as in `10.0.0.0/24 -> 192.0.2.1`.
+            // Refuse a range that leaves its subnet. It is probably a route, as in `10.0.0.0/24 -> 192.0.2.1`.
             if let AddressItem::Range(_, Some(subnet)) = item
                 && !subnet.contains_address(span.last)
             {
@@ -497,7 +500,7 @@ fn range_from_count(item: AddressItem, count: u64) -> Option<AddressItem> {
 
 fn item_to_row_span(item: AddressItem, index: usize, column: &TableColumn) -> RowAddressSpan {
     let (role, span, subnet) = match item {
-        // Both addresses of a /31 are hosts (RFC 3021).
+        // In a column of hosts, read a /31 or /127 as a host, because both of its addresses are usable (RFC 3021).
         AddressItem::Network(block)
             if block.length() + 1 == block.family().bits() && is_host_column(column) =>
         {
@@ -541,7 +544,8 @@ fn parse_range_cells(
         "-"
     };
     let items = cells.parse_addresses(column, &format!("{first}{dash}{last}"), takes_mask)?;
-    // A list of ranges may give a single address no end, but a DHCP range is hardly a single address.
+    // Refuse a range that lacks its start, or a DHCP range that lacks its end. Any other range without an end may be a
+    // single address.
     let is_open =
         first.is_empty() || (last.is_empty() && cells.column(column).usage == Usage::Dhcp);
     if is_open && matches!(items[..], [AddressItem::Host(..)]) && cells.table.is_hand_written() {

@@ -1,4 +1,5 @@
-//! The addresses that AWS, Azure and Google Cloud keep in every subnet, besides its first and last.
+//! Finds the addresses that AWS, Azure and Google Cloud reserve in every subnet, in addition to its first and last
+//! address.
 
 use ipam_types::prefix::{Family, address_number, address_of_number};
 
@@ -8,7 +9,8 @@ use crate::text::address::AddressSpan;
 use crate::text::status_words::is_aws_id;
 use crate::text::words::normalize_heading;
 
-/// The addresses that the provider keeps in the network `own`, if the row is a subnet of a cloud.
+/// Returns the addresses that the cloud provider reserves in the network `own`, or `None` if the row is not a cloud's
+/// subnet.
 pub(super) fn provider_reserved_addresses(
     cells: &RowCells<'_>,
     own: RowAddressSpan,

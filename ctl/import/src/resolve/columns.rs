@@ -22,13 +22,13 @@ pub(super) struct TableColumn {
     pub(super) usage: Usage,
     pub(super) is_literal: bool,
     pub(super) heading: String,
-    /// Whether the heading is a known one, and has the same meaning as the column's field.
+    /// Whether the heading is in the import's vocabulary, and means the same as the column's field.
     pub(super) has_known_heading: bool,
-    /// The heading as the key of a label.
+    /// The heading, converted to a valid label key.
     pub(super) key: String,
     pub(super) content: ColumnStatistics,
-    /// The networks in the column, if it has networks and also hosts with masks, but no more hosts than networks. Otherwise the set
-    /// is empty. A host outside these networks is probably a mistyped network.
+    /// The networks in a column that mixes networks with a few hosts that have masks. A host outside these networks is
+    /// probably a mistyped network. The set is empty if the column has no such hosts, or more hosts than networks.
     pub(super) networks: HashSet<Prefix>,
     /// The addresses that look like the column's other networks, but have no mask in the column of masks.
     pub(super) networks_without_mask: HashSet<AddressSpan>,
@@ -39,7 +39,8 @@ pub(super) struct TableColumns {
     pub(super) columns: Vec<TableColumn>,
     /// The indexes of the mapped columns from left to right, except that the columns with `fallback` come last.
     pub(super) order: Vec<usize>,
-    /// The columns with the first and the last address of each range.
+    /// The pairs of columns that hold a range: the index of the first address's column, and of the last address's
+    /// column.
     pub(super) pairs: Vec<(usize, usize)>,
     /// Pairs of a column of hosts and its companion: a column of names, masks or MAC addresses that applies only to those hosts.
     companions: Vec<(usize, usize)>,
@@ -97,7 +98,7 @@ impl TableColumns {
         all
     }
 
-    /// Fails if the field of a column could have no effect.
+    /// Fails if a column is mapped to a field that can have no effect, such as `first` without a column for `last`.
     pub(super) fn require_effects(
         &self,
         grid: &ImportTable,
@@ -177,7 +178,7 @@ impl TableColumns {
         column.map_or(&ColumnMeaning::Unknown, |it| &it.meaning)
     }
 
-    /// The column with this meaning that applies only to the hosts in `column`.
+    /// Finds the column with this `meaning` (names, masks or MAC addresses) that applies only to the hosts in `column`.
     pub(super) fn companion(&self, column: usize, meaning: &ColumnMeaning) -> Option<usize> {
         let mut own = self.companions.iter().filter(|(hosts, _)| *hosts == column);
         own.find(|(_, at)| self.columns[*at].meaning == *meaning)
@@ -201,8 +202,8 @@ impl TableColumns {
         })
     }
 
-    /// Finds the companions of each column of hosts. Columns belong together if they alternate, as in `LAN IP, LAN MAC, WLAN IP,
-    /// WLAN MAC`.
+    /// Pairs each column of hosts with its own columns of names, masks and MAC addresses. Columns belong together if
+    /// they alternate, as in `LAN IP, LAN MAC, WLAN IP, WLAN MAC`.
     fn find_companions(&mut self) {
         let hosts: Vec<usize> = self
             .indexes_with(&[ColumnMeaning::Address, ColumnMeaning::Other])
@@ -230,7 +231,7 @@ impl TableColumns {
 }
 
 impl TableColumn {
-    /// Whether the column is read or headed as a range, and the user has not excluded it.
+    /// Whether the column's field or heading says that it holds ranges, and the user has not excluded it.
     pub(super) fn is_for_ranges(&self) -> bool {
         use ColumnMeaning::{
             Address, Description, First, Gateway, Ignored, Label, Last, Name, Network, Other,
@@ -245,7 +246,8 @@ impl TableColumn {
         match self.meaning {
             Reserved | First | Last => true,
             Address | Network | Other | Unknown => is_headed(),
-            // With `ignore`, or with `literal` on a column of text, the user has said that the addresses stay free.
+            // Go by the heading, unless the user has said that the addresses stay free: with `ignore`, or with
+            // `literal` on a column of text.
             Ignored | Name | Description | Label(_) => {
                 !self.is_literal && self.usage != Usage::Unchecked && is_headed()
             }

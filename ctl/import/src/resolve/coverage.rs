@@ -22,18 +22,19 @@ use crate::mapping::network::TableNetwork;
 use crate::text::address::{self, AddressItem, AddressSpan};
 use crate::text::status_words::only_refers_to_address;
 
-/// The maximum number of addresses that a finding keeps. The command looks each of them up in the cluster.
+/// The maximum number of addresses that are kept as examples for one column. The command looks each of them up in the
+/// cluster.
 const EXAMPLE_ADDRESSES_MAX: usize = 50;
-/// The maximum number of lines of text in which the heading of a section is searched, which keeps a long text from taking
-/// quadratic time.
+/// The maximum number of lines that are searched upwards for a section's heading. The limit keeps a long text from
+/// taking quadratic time.
 const SECTION_LINES_MAX: usize = 50;
 
-/// Addresses of one column that would stay free.
+/// The addresses in one column that lie in a pool, but would stay free after the import.
 #[derive(Debug)]
 pub(crate) struct AddressesLeftFree {
     /// Whether the addresses stop the import. Otherwise they are only reported.
     pub(crate) is_fatal: bool,
-    /// The first addresses, each with its line and its space.
+    /// The first few addresses that would stay free, each with its line and its space.
     pub(crate) examples: Vec<(SourceLine, Name, AddressSpan)>,
     /// The number of addresses beyond the examples.
     omitted_count: usize,
@@ -69,13 +70,14 @@ impl AddressesLeftFree {
         }
     }
 
-    /// Whether the examples are all the addresses of the finding.
+    /// Whether `examples` has all of the column's addresses that would stay free.
     pub(crate) fn examples_are_exhaustive(&self) -> bool {
         self.omitted_count == 0
     }
 }
 
-/// One message for each column with cells that cannot be read. Their rows may hold any address, so they stop the import.
+/// Returns an error message for each column with cells that cannot be read. Such a row could hold any address, so it
+/// stops the import.
 pub(crate) fn unreadable_row_messages(assignment: &Assignment) -> Vec<String> {
     let entries = &assignment.entries;
     let mut groups = BTreeMap::<_, Vec<_>>::new();
@@ -105,7 +107,7 @@ pub(crate) fn unreadable_row_messages(assignment: &Assignment) -> Vec<String> {
     found.into_messages()
 }
 
-/// The addresses that would stay free, by column.
+/// Finds the addresses in cells that lie in a pool but would stay free after the import, grouped by column.
 pub(crate) fn find_addresses_left_free(
     assignment: &Assignment,
     pools: &ImportPoolIndex,
@@ -189,12 +191,12 @@ fn find_left_free_in_cell(
         let is_title = table.grid.origin == TableSource::Title
             && matches!(item, AddressItem::Network(_))
             && (has_rows(&assignment.holders) || has_rows(&assignment.listed_free));
-        // The row's own network, written as a range or with its mask in another column.
+        // Do not report the row's own network, which may be written as a range or with its mask in another column.
         let is_own = matches!(meaning, ColumnMeaning::Address | ColumnMeaning::Network)
             && own.is_some_and(|own| {
                 own.first == span.first && [own.first, own.last].contains(&span.last)
             });
-        // A row that calls the address unused outweighs a sentence.
+        // Do not report an address that a text mentions if another row lists that address as unused.
         let is_listed_free =
             (is_prose || meaning.is_free_text() || *meaning == ColumnMeaning::Address)
                 && assignment.listed_free.gaps(space, span).is_empty();
@@ -216,8 +218,8 @@ fn find_left_free_in_cell(
         else {
             continue;
         };
-        // A comment may refer to another network, which need not be reserved. A block smaller than a /24 is more likely a part of
-        // the row's network.
+        // A /24 or larger network in a comment may only refer to another network, and need not be reserved. A smaller
+        // block is more likely a part of the row's network.
         let is_whole_network = matches!(item, AddressItem::Network(block) if block.length() <= 24 || !block.first().is_ipv4());
         let is_imported = is_declared
             || (table.native.is_none()
@@ -238,8 +240,8 @@ fn find_left_free_in_cell(
     found
 }
 
-/// The address whose network completes the last octets in a row. For text outside the tables, a heading such as `LAN (10.0.0.0/24)`
-/// takes precedence over the tables before that heading.
+/// Returns the address whose network completes a row's last octets, such as `.20`. For text outside the tables, a
+/// heading such as `LAN (10.0.0.0/24)` takes precedence over the tables before that heading.
 fn address_for_last_octets(
     entries: &Entries,
     table: &ClassifiedTable,
@@ -264,8 +266,8 @@ fn address_for_last_octets(
         .or(entry.map(|it| it.span.first))
 }
 
-/// Returns `None` unless an item is in a pool and would still be free after the import. Otherwise returns whether the files name
-/// that pool.
+/// Checks whether an address, range or network is in a pool and would still be free after the import. Returns `None` if
+/// not, and otherwise whether the files name that pool.
 fn stays_free_in_declared_pool(
     assignment: &Assignment,
     item: AddressItem,
@@ -280,8 +282,8 @@ fn stays_free_in_declared_pool(
         return None;
     }
     let mut gaps = assignment.holders.gaps(space, span);
-    // If the item has no entry of its own, a lease or DHCP range at its address does not protect it: the server could lease the
-    // address.
+    // If the cell's address has no entry of its own, count the leasable parts as free too. A DHCP lease or range does
+    // not protect the address, because the server could lease it.
     if !entries.of_row(row).iter().any(|it| {
         (it.role.is_host() || it.column as usize == column)
             && it.disposition != EntryDisposition::Dropped
@@ -320,17 +322,19 @@ fn may_leave_addresses_free(table: &ClassifiedTable, index: usize) -> bool {
     };
     match column.meaning {
         _ if table.is_native_column(index) || table.grid.origin == TableSource::FreeText => false,
-        // Outside the tables, only whole addresses are reserved, and last octets are not.
+        // Check reserved addresses only in text outside the tables. There, only whole addresses are reserved, so last
+        // octets could stay free.
         ColumnMeaning::Reserved => table.grid.origin == TableSource::Title,
         ColumnMeaning::First | ColumnMeaning::Last | ColumnMeaning::Gateway => false,
         ColumnMeaning::Address | ColumnMeaning::Other | ColumnMeaning::Unknown => true,
-        // Windows' `ScopeId` is the address of the host's network, without a length.
+        // Do not check Windows' column `ScopeId`, which has the address of the host's network, without a length.
         ColumnMeaning::Network => !column.heading.eq_ignore_ascii_case("ScopeId"),
         _ => !column.is_literal,
     }
 }
 
-/// An empty finding with the advice for a column. `is_alone` says that the row has no addresses in other columns.
+/// Creates the report for a column, with its advice but no addresses yet. `is_alone` says that the row has no addresses
+/// in other columns.
 fn new_left_free_finding(
     table: &ClassifiedTable,
     row: usize,

@@ -21,7 +21,7 @@ pub(super) fn require_unconverted_cells(cells: &RowCells<'_>) -> Result<(), RowF
     if cells.table.native.is_some() || !cells.table.is_hand_written() {
         return Ok(());
     }
-    // The cells as they were written, because `#N/A` counts as a placeholder.
+    // Take the cells as they were written, because `RowCells` has replaced `#N/A` with an empty cell.
     let (cells, columns) = (
         cells.table.grid.cells(cells.row),
         &cells.table.columns.columns,
@@ -62,7 +62,8 @@ pub(super) fn require_well_formed_addresses(cells: &RowCells<'_>) -> Result<(), 
                 format!("the space {cell:?} needs a name in Latin letters"),
             ));
         }
-        // `10.0.0.x` is a placeholder, and `10.0.0.1/.2` a pair.
+        // Check only a cell that looks like one address. Leave out a placeholder such as `10.0.0.x`, and a pair such as
+        // `10.0.0.1/.2`.
         let resembles_address = cell.starts_with(|it: char| it.is_ascii_hexdigit())
             && cell.matches(['.', ':']).count() > 1
             && !cell.ends_with(['x', 'X', '*'])

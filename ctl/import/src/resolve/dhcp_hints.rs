@@ -1,6 +1,7 @@
-//! Warns if a sheet speaks of DHCP for a network that gets no range, so that ipamd could allocate leased addresses.
+//! Warns if a sheet mentions DHCP for a network that gets no DHCP range, because ipamd could then allocate leased
+//! addresses.
 //!
-//! People word this in countless ways. Every mention therefore counts, unless it is plainly negative.
+//! People describe DHCP in countless ways. Every mention therefore counts, unless it is plainly negative.
 
 use std::collections::HashSet;
 
@@ -29,7 +30,8 @@ pub(super) fn missing_dhcp_range_messages(
         _ => Some((entry.space, entries.pool_of(entry, pools)?.0)),
     };
     let ipv4 = entries.all.iter().filter(|it| it.span.first.is_ipv4());
-    // A range that is claimed instead cannot be allocated either, and has a remark of its own.
+    // Do not warn about a network whose range is claimed instead of becoming a DHCP range. ipamd cannot allocate that
+    // range either, and it gets a remark of its own.
     let ranges = ipv4.clone().filter(|it| {
         matches!(it.role, AddressRole::Range | AddressRole::Reserved)
             && it.span.first != it.span.last
@@ -67,7 +69,8 @@ pub(super) fn missing_dhcp_range_messages(
             );
         }
     }
-    // Nothing says which network a sentence is about, so it counts only if no network has a range.
+    // Warn about a mention of DHCP outside the tables only if no network has a range, because nothing says which
+    // network the sentence is about.
     if let Some((line, _)) = prose_cells(entries).find(|(_, cell)| affirms_dhcp(cell))
         && seen.is_empty()
         && with_range.is_empty()
@@ -125,7 +128,7 @@ fn affirms_dhcp(text: &str) -> bool {
     })
 }
 
-/// Whether a cell under a heading about DHCP says that there is none, as `no` and `static only` do.
+/// Whether a cell under a DHCP heading says that DHCP is not used, as `no` and `static only` do.
 fn starts_negative(cell: &str) -> bool {
     let cell = cell.to_lowercase();
     let mut words = cell.split([' ', ',', '(', '/']).filter(|it| !it.is_empty());

@@ -6,8 +6,8 @@ use crate::mapping::field::{ColumnMeaning, Usage};
 use crate::text::status_words::{STATIC_WORDS, says_only_dynamic};
 use crate::text::words::heading_has_any_word;
 
-/// Whether a part of a row is a DHCP range, or a host that marks an end of one. `is_bound` says that the row's text names an end of
-/// a range.
+/// Whether some addresses of a row are a DHCP range, or a host that marks an end of a DHCP range. `is_bound` says that
+/// the row's text names an end of a range.
 pub(super) fn is_dhcp_range(cells: &RowCells<'_>, part: &RowAddressSpan, is_bound: bool) -> bool {
     let is_range = matches!(part.role, AddressRole::Range | AddressRole::Reserved)
         && part.span.first != part.span.last;

@@ -1,4 +1,5 @@
-//! The addresses that the rows have, each with its role. They are the result of the first phase.
+//! The result of the first phase of resolving tables: an entry for each address, range or network in a row, with its
+//! role.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -25,7 +26,7 @@ pub(super) struct AddressEntry {
     pub(super) span: AddressSpan,
     /// The number of the row among the rows of all tables.
     pub(super) row: u32,
-    /// An index into [`ImportTables::spaces`].
+    /// The entry's space, as an index into [`ImportTables::spaces`].
     pub(super) space: u32,
     pub(super) column: u32,
     pub(super) role: AddressRole,
@@ -58,7 +59,8 @@ pub(super) enum EntryDisposition {
 #[derive(Debug, Default)]
 pub(crate) struct Entries {
     pub(super) tables: ImportTables,
-    /// The entries in the order of their rows. A gateway or reservation that several rows of a table repeat is listed once.
+    /// The entries in the order of their rows. A gateway or reservation that several rows of a table repeat is listed
+    /// only once.
     pub(super) all: Vec<AddressEntry>,
     /// The gateway entries of all rows, with the repetitions that `all` omits.
     pub(super) gateway_cells: Vec<AddressEntry>,
@@ -93,9 +95,11 @@ impl Entries {
         begin..begin + own.count()
     }
 
-    /// The entry that gives a row's shorthands, such as `.20`, their network. This is the first entry of the row. A row
-    /// without entries, such as a footnote, takes the last entry above it in its table. Text outside the tables takes the
-    /// entry of the last row of the table above it, or else of the file's first table.
+    /// Returns the entry whose network completes a row's last octets, such as `.20`. That is normally the row's first
+    /// entry.
+    ///
+    /// A row without entries, such as a footnote, uses the last entry above it in its table. Text outside the tables
+    /// uses the last row of the table above it, or else of the file's first table.
     pub(super) fn nearest_entry(&self, row: u32) -> Option<&AddressEntry> {
         let (table, within) = self.tables.locate_row(row);
         if table.grid.origin == TableSource::Title {

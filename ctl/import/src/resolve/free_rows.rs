@@ -35,7 +35,7 @@ pub(super) fn has_evidence_of_use(cells: &RowCells<'_>, own: RowAddressSpan) -> 
             ColumnMeaning::VlanDomain => cells.table.in_use != InUse::Holder,
             ColumnMeaning::Network => index == own.column,
             ColumnMeaning::Gateway => is_yes(cell),
-            // The cell has a note beside the address.
+            // An address cell shows use only if it has a note beside the address.
             ColumnMeaning::Address => cell.contains(' ') && cell.contains(char::is_alphabetic),
             // A column such as NetBox's `Assigned` is not imported, but its word may show that the address is in use.
             ColumnMeaning::Ignored if column.has_known_heading && !column.is_literal => {
@@ -46,15 +46,16 @@ pub(super) fn has_evidence_of_use(cells: &RowCells<'_>, own: RowAddressSpan) -> 
             {
                 true
             }
-            // The heading is for names, but the cells are numbers.
+            // A column with a heading for names shows use, even if it got no field because its cells are numbers.
             ColumnMeaning::Unknown
                 if known_heading_meaning(&column.heading) == Some(ColumnMeaning::Name) =>
             {
                 true
             }
-            // That an address is usable does not say that it is used.
+            // Ignore a column such as `Usable`: an address that is usable need not be in use.
             ColumnMeaning::Unknown if column.key.starts_with("usable") => false,
-            // "Available: no", "In use: 1".
+            // Read a yes or no together with its heading. Both "Available: no" and "In use: 1" mean that the address is
+            // in use.
             ColumnMeaning::Unknown if is_no(cell) => {
                 is_free_status(&column.heading) || normalize_heading(&column.heading) == "inactive"
             }
@@ -79,7 +80,7 @@ pub(super) fn has_evidence_of_use(cells: &RowCells<'_>, own: RowAddressSpan) -> 
 
 pub(super) fn reason_row_is_unused(cells: &RowCells<'_>, is_network: bool) -> Option<String> {
     let state = cells.first_with_meaning(&ColumnMeaning::State);
-    // Kea stores a lease's state as a number, which its `lease.h` defines.
+    // Translate Kea's numeric lease states, which its `lease.h` defines, into words.
     let state = match (cells.table.is_kea, state) {
         (true, "1") => "declined",
         (true, "2") => "expired",
@@ -102,7 +103,8 @@ pub(super) fn reason_row_is_unused(cells: &RowCells<'_>, is_network: bool) -> Op
             && ((is_network && cells.table.is_all_available)
                 || cells.table.grid.origin == TableSource::Objects
                 || cells.non_empty().any(|(_, cell)| is_aws_id(cell)));
-        // If two lists stand side by side, the free state may apply to only one of the row's addresses.
+        // Keep a row that has several addresses and also a state that is not free. If two lists stand side by side, the
+        // free state may apply to only one address.
         let is_shared = cells.with_meaning(&ColumnMeaning::Address).count() > 1
             && cells
                 .with_meaning(&ColumnMeaning::State)

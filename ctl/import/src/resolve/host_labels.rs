@@ -16,9 +16,9 @@ use crate::mapping::field::ColumnMeaning;
 use crate::text::sanitize_names::add_annotation;
 use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
 
-/// The annotation that keeps a cell which is not the claim's DNS name.
+/// The annotation that keeps the original text of a DNS name cell, if the claim does not get that text as its DNS name.
 pub(super) const ORIGINAL_DNS_NAME_ANNOTATION: &str = "writtenDnsName";
-/// The annotation that keeps a cell which is not exactly the claim's MAC address.
+/// The annotation that keeps the original text of a MAC address cell, if it differs from the claim's label `mac`.
 const ORIGINAL_MAC_ANNOTATION: &str = "writtenMac";
 pub(super) const DNS_NAME_WORDS: &str = "dns fqdn dnsname";
 
@@ -32,7 +32,8 @@ pub(super) fn takes_row_dns_name_and_mac(entries: &Entries, entry: &AddressEntry
     own.span.first.is_ipv4() != entry.span.first.is_ipv4() && !entries.is_further_interface(entry)
 }
 
-/// The MAC addresses of a host. They come from the companion of the host's column if it has one, and otherwise from the row.
+/// Returns the MAC addresses of a host. They come from the MAC column that is paired with the host's column if there is
+/// such a column, and otherwise from the row.
 pub(super) fn entry_macs(entries: &Entries, entry: &AddressEntry) -> Option<Vec<String>> {
     let (columns, cells) = (
         &entries.tables.table_of(entry.row).columns,
@@ -78,7 +79,8 @@ pub(super) fn set_host_labels(entries: &Entries, entry: &AddressEntry, details: 
 }
 
 impl ClassifiedTable {
-    /// The host labels for which the table has no column, so that its rows say nothing about them.
+    /// Lists which of the labels `dns-name` and `mac` have no column in the table, so that its rows say nothing about
+    /// them.
     pub(super) fn find_unknown_labels(&self) -> &'static [&'static str] {
         let has_column = |key| {
             self.grid.origin != TableSource::FreeText
@@ -93,8 +95,8 @@ impl ClassifiedTable {
         }
     }
 
-    /// The host label that a column sets in a table with ipamd's own headings. Such a table may have extra columns like `MAC` or
-    /// `FQDN`.
+    /// Returns the label (`dns-name` or `mac`) that an extra column such as `FQDN` or `MAC` sets in a table with
+    /// ipamd's own headings. Returns `None` for any other column.
     pub(super) fn native_host_label(&self, index: usize) -> Option<&'static str> {
         let native = self.native.as_ref().filter(|it| !it.is_pool_table)?;
         let column = &self.columns.columns[index];
@@ -110,7 +112,8 @@ impl ClassifiedTable {
         }
     }
 
-    /// Adds the labels of [`Self::native_host_label`] to the `fields` of a row's claim.
+    /// Adds the labels `dns-name` and `mac` from a row's extra columns (see [`Self::native_host_label`]) to the
+    /// `fields` of its claim.
     pub(super) fn add_native_host_labels(&self, row: usize, fields: &mut Map<String, Value>) {
         let cells = self.cells(row);
         for (index, cell) in cells.non_empty() {
@@ -169,7 +172,7 @@ impl ClassifiedTable {
     }
 }
 
-/// The MAC addresses in the first cell that has any.
+/// The MAC addresses in the row's first MAC cell that has a valid address.
 fn row_macs(cells: &RowCells<'_>) -> Option<Vec<String>> {
     cells
         .with_meaning(&mac_meaning())

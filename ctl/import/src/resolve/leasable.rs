@@ -1,7 +1,8 @@
 //! Finds addresses in use that a DHCP server could lease to a second client.
 //!
-//! A DHCP range keeps ipamd from allocating an address, but not the server from leasing it. So it accounts only for leases, and for
-//! the range itself. Any other address in it must belong to a host, whose claim becomes a fixed host or is refused.
+//! A DHCP range keeps ipamd from allocating an address, but does not keep the server from leasing it. The range
+//! therefore accounts only for DHCP leases and for itself. Any other address in the range must belong to a host, whose
+//! claim becomes a fixed host or is refused.
 
 use super::assignment::Assignment;
 use super::authority::{is_for_dhcp_clients, is_in_own_column, may_stay_leasable};
@@ -11,7 +12,8 @@ use crate::facts::findings::Findings;
 use crate::inventory::pools::ImportPoolIndex;
 use crate::text::address::AddressSpan;
 
-/// One message for each column whose addresses would stay leasable. They stop the import.
+/// Returns an error message for each column with addresses in use that a DHCP server could still lease. These errors
+/// stop the import.
 pub(crate) fn leasable_address_messages(
     assignment: &Assignment,
     pools: &ImportPoolIndex,
@@ -53,7 +55,7 @@ fn leasable_address_message(entries: &Entries, entry: &AddressEntry) -> String {
     )
 }
 
-/// The parts of a span that are leasable, and that no host of the files has.
+/// Returns the parts of `span` that a DHCP server could lease, and that no host in the imported files holds.
 pub(super) fn leasable_parts(
     assignment: &Assignment,
     space: u32,

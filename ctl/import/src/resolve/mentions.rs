@@ -47,7 +47,8 @@ pub(super) fn read_mentioned_addresses(
         let scan = address::scan_for_addresses(&text);
         let is_comment =
             is_text || (column.meaning == ColumnMeaning::Unknown && !scan.has_only_addresses());
-        // A range in the comment on a network sets a part of it aside, as in "printers .10-.49".
+        // Reserve a range in the comment on a network, as in "printers .10-.49", because it sets a part of the network
+        // aside.
         if let [AddressItem::Range(span, _)] = scan.items[..]
             && is_comment
             && own.role == AddressRole::Network
@@ -61,7 +62,8 @@ pub(super) fn read_mentioned_addresses(
         {
             parts.push(RowAddressSpan::new(AddressRole::Reserved, span, index));
         }
-        // "DHCP from 10.0.0.100" and "between 10.0.0.100 and 10.0.0.199" are ranges.
+        // Reserve single addresses only from a comment that does not describe a range, as "DHCP from 10.0.0.100" and
+        // "between 10.0.0.100 and 10.0.0.199" do.
         if scan.items.is_empty()
             || !is_comment
             || only_refers_to_address(cell)
@@ -70,7 +72,8 @@ pub(super) fn read_mentioned_addresses(
         {
             continue;
         }
-        // Other numbers in the text could be further addresses, unless they all come before its only address.
+        // Reserve the addresses only if the text is unambiguous. Other numbers in it could be further addresses, unless
+        // they all come before its only address.
         let numbers = text.trim_end_matches(|one: char| !one.is_ascii_digit());
         let is_last =
             matches!(scan.items[..], [only] if numbers.ends_with(&only.span().to_string()));
@@ -87,7 +90,8 @@ pub(super) fn read_mentioned_addresses(
     Ok(())
 }
 
-/// Which end of a group of hosts a row is, as in "cameras start", and the name that both ends share.
+/// Recognizes a row that marks an end of a group of hosts, such as "cameras start". Returns which end it is, and the
+/// name that both ends share.
 pub(super) fn group_bound_named_in_text(cells: &RowCells<'_>) -> Option<(ColumnMeaning, String)> {
     let is_text = |index: usize| cells.column(index).meaning.is_free_text();
     cells.non_empty().find_map(|(index, cell)| {
@@ -101,10 +105,10 @@ pub(super) fn group_bound_named_in_text(cells: &RowCells<'_>) -> Option<(ColumnM
     })
 }
 
-/// Which end of a reserved range the text of a row says it is.
+/// Recognizes a row that marks an end of a reserved range, such as "DHCP start". Returns `First` or `Last`.
 pub(super) fn range_bound_named_in_text(cells: &RowCells<'_>) -> Option<ColumnMeaning> {
     let texts = cells.non_empty().filter(|(index, cell)| {
-        // A host called `dhcp-start` is only a host.
+        // Require a space in the text, because a name such as `dhcp-start` is an ordinary host.
         cells.column(*index).meaning.is_free_text() && cell.len() <= 32 && cell.contains(' ')
     });
     texts
@@ -113,7 +117,8 @@ pub(super) fn range_bound_named_in_text(cells: &RowCells<'_>) -> Option<ColumnMe
         .find(|hint| matches!(hint, ColumnMeaning::First | ColumnMeaning::Last))
 }
 
-/// The only address under unknown headings, if it is the first or last usable one of its network.
+/// Returns the probable router of a network: the row's only address under an unknown heading, if it is the network's
+/// first or last usable address.
 fn likely_router(cells: &RowCells<'_>, network: Prefix) -> Option<RowAddressSpan> {
     let mut others = cells.with_meaning(&ColumnMeaning::Other);
     let (column, cell) = others.next().filter(|_| others.next().is_none())?;

@@ -1,4 +1,5 @@
-//! Decides from the pools whether a table `name,cidr` has networks or claims, and records that in its mapping.
+//! Decides from the pools whether a table with headings such as `name,cidr` lists networks or claims, and records that
+//! in the table's mapping.
 
 use std::collections::HashSet;
 
@@ -77,7 +78,8 @@ pub(super) fn mark_native_entries(entries: &mut Entries) {
             let is_read = native.fields[entry.column as usize].is_some();
             entry.subnet = None;
             entry.role = match entry.role {
-                // An address in an export's description is not reserved, because an export must import as it is.
+                // Do not reserve an address that an export's description mentions, because an export must be imported
+                // unchanged.
                 AddressRole::Mentioned => {
                     entry.disposition = EntryDisposition::Dropped;
                     AddressRole::Mentioned
@@ -85,7 +87,7 @@ pub(super) fn mark_native_entries(entries: &mut Entries) {
                 _ if is_read && !native.is_pool_table => AddressRole::Native,
                 AddressRole::Gateway | AddressRole::Reserved if !is_read => entry.role,
                 _ if is_read => AddressRole::Free,
-                // The coverage check decides whether another column's address may stay free.
+                // Drop an address from any other column. The coverage check decides whether it may stay free.
                 _ => {
                     entry.disposition = EntryDisposition::Dropped;
                     AddressRole::Mentioned

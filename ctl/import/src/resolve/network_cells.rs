@@ -1,4 +1,4 @@
-//! Reads the networks of a row: its own, that of its hosts, and their parents.
+//! Reads the networks in a row: the network that the row is about, the subnet of its hosts, and their parent networks.
 
 use std::collections::HashSet;
 
@@ -17,8 +17,9 @@ use crate::text::address::{AddressItem, AddressSpan};
 use crate::text::words::word_list_contains;
 
 impl ClassifiedTable {
-    /// Computes [`TableColumn::networks_without_mask`] for a column. An address counts if it could begin a network as small as
-    /// the column's smallest, and is not an ordinary host of another one.
+    /// Finds the addresses in a column that are probably networks whose mask is missing, for
+    /// [`TableColumn::networks_without_mask`]. An address counts if it could begin a network as small as the column's
+    /// smallest, and is not an ordinary host of another network.
     pub(super) fn networks_without_mask(&self, at: usize) -> HashSet<AddressSpan> {
         if *self.columns.meaning(at) != ColumnMeaning::Address
             || !self.columns.has_column_meaning(&ColumnMeaning::Mask)
@@ -38,7 +39,8 @@ impl ClassifiedTable {
                 _ => {}
             }
         }
-        // Two host bits at least, or every other address could begin a network.
+        // Find the host bits of the smallest network. Assume at least two, because with fewer, every second address
+        // could begin a network.
         let host_bits = networks
             .iter()
             .map(|it| u32::from(it.family().bits() - it.length()).max(2))
@@ -53,7 +55,8 @@ impl ClassifiedTable {
         bare.into_iter().map(AddressSpan::single).collect()
     }
 
-    /// Computes [`TableColumn::networks`] for a column.
+    /// Computes [`TableColumn::networks`]: the networks of a column that mostly has networks, but also some hosts with
+    /// masks.
     pub(super) fn prevailing_networks(&self, at: usize) -> HashSet<Prefix> {
         let (column, mut networks, mut hosts) = (&self.columns.columns[at], HashSet::new(), 0);
         let is_for_hosts =
@@ -82,7 +85,7 @@ impl ClassifiedTable {
                 _ => {}
             }
         }
-        // Half of the hosts on links of /31 look like networks.
+        // Do not count /31 networks, because half of the hosts on /31 links look like networks.
         let wider = networks
             .iter()
             .filter(|it| it.length() + 1 < it.family().bits())
@@ -129,7 +132,8 @@ pub(super) fn read_network_cell(
         let item = source.as_network(cells.network_with_length(item).unwrap_or(item));
         let span = item.span();
         let (role, subnet) = match (item, span.blocks().as_slice()) {
-            // A /32 is a loopback address. `read_enclosing_networks` refuses any other host.
+            // Read an address with host bits as a host. A /32 is a loopback address, and `read_enclosing_networks`
+            // refuses any other host here.
             (AddressItem::Host(_, Some(subnet)), _) => (AddressRole::Host, Some(subnet)),
             (_, [one]) if !one.is_single() => (AddressRole::Network, None),
             (_, [_]) => return Err(RowFault::without_length(column, cell)),
@@ -200,7 +204,7 @@ pub(super) fn read_enclosing_networks(
                 AddressItem::Host(..) if *usage == Usage::Gateway => found.push(
                     RowAddressSpan::new(AddressRole::Gateway, item.span(), column),
                 ),
-                // A network cell with host bits is accepted only beside a host, to which it gives the mask.
+                // Refuse a network cell with host bits, unless it only gives its mask to a host in the same row.
                 AddressItem::Host(..) if !block.is_single() && (is_parent || !has_host) => {
                     return Err(host_bits_fault(column, item, block));
                 }
@@ -223,14 +227,16 @@ pub(super) fn read_enclosing_networks(
             ));
         }
     }
-    // If the row has no addresses of its own, these networks get no entry, and the accounting stops the import.
+    // Add the enclosing networks only if the row has addresses of its own. Otherwise they get no entry, and
+    // `account_for_addresses` stops the import.
     if !parts.is_empty() {
         parts.extend(found);
     }
     Ok(())
 }
 
-/// Fails if a host with a mask stands among networks, none of which is its subnet.
+/// Fails if a column of networks has a host with a mask whose subnet is not among those networks. The host is probably
+/// a mistyped network.
 pub(super) fn require_no_host_among_networks(cells: &RowCells<'_>) -> Result<(), RowFault> {
     for (at, cell) in cells.non_empty() {
         let TableColumn {

@@ -19,10 +19,10 @@ use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks, is_host_address
 use crate::mapping::field::ColumnMeaning;
 use crate::text::sanitize_names::{dashed_cidr, has_foreign_letters, sanitize_name};
 
-/// The index of a network's space, and its block.
+/// Identifies a network by the index of its space and by its block.
 type Network = (u32, Prefix);
 
-/// The rows that state one value.
+/// The rows that state the same value for a setting of a network, such as its gateway.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sources {
     /// The index of the network's entry, if one of the rows is about the network itself and not about a host in it.
@@ -34,7 +34,8 @@ pub(super) struct Sources {
 pub(super) type MergedFacts = BTreeMap<PoolFact, (String, Sources)>;
 type StatedFacts = BTreeMap<(Network, PoolFact), BTreeMap<String, Sources>>;
 
-/// Chooses one value for each fact of each network. Adds a note for each cell whose value is not chosen.
+/// Chooses one value for each setting of each network, such as its name, gateway or VLAN. Adds a note for each cell
+/// whose value is not chosen.
 pub(super) fn merge_network_facts(
     entries: &Entries,
     is_planned: impl Fn(&Network) -> bool,
@@ -192,7 +193,8 @@ fn stated_facts(entries: &Entries, is_pool: impl Fn(Network) -> bool) -> StatedF
                     ),
                 };
             let Some(block) = block else { continue };
-            // Further addresses are the routers behind a virtual gateway, and are reserved.
+            // Take only a row's first address as the gateway. Further addresses are the routers behind a virtual
+            // gateway, and are only reserved.
             let key = (block, block.contains_address(address));
             if !seen.contains(&key) {
                 seen.push(key);

@@ -1,4 +1,4 @@
-//! Finds the networks of the tables: those that have rows, and subnets that the hosts' masks imply.
+//! Finds the networks in the tables: networks that have a row of their own, and subnets that the hosts' masks imply.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -93,7 +93,7 @@ pub(crate) fn find_networks(
             facts,
         ));
     }
-    // Hosts may name the gateway or the VLAN of another file's network.
+    // Also return facts for the networks of other files, if hosts in the tables name their gateway or VLAN.
     for (key, facts) in facts {
         let row = facts.values().next().map(|(_, sources)| sources.rows[0]);
         found.extend(row.map(|row| network_fact(entries, key, row, None, facts)));
@@ -101,8 +101,8 @@ pub(crate) fn find_networks(
     found
 }
 
-/// The subnets that the hosts' masks and the titles imply, and that have neither a pool nor a row. `declared` has the networks of
-/// all files, and `divided` every block that contains a smaller one of them.
+/// Finds the subnets that the hosts' masks and the titles imply, and that have neither a pool nor a row. `declared` has
+/// the networks of all files, and `divided` has every block that contains a smaller declared network.
 fn implied_subnets(
     entries: &Entries,
     declared: &HashSet<(u32, Prefix)>,
@@ -110,7 +110,8 @@ fn implied_subnets(
     pools: &ImportPoolIndex,
 ) -> ImportedNetworks {
     let mut implied = ImportedNetworks::new();
-    // In a sheet without networks or shorter masks, /32 is only a way to write an address.
+    // Collect the files that have networks or masks shorter than /32. In any other file, /32 is only a way to write an
+    // address, and implies no pool.
     let with_masks: HashSet<_> = entries
         .all
         .iter()
@@ -119,7 +120,8 @@ fn implied_subnets(
         })
         .map(|it| &entries.tables.table_of(it.row).grid.file)
         .collect();
-    // A title, a /32 or the mask of a reservation gives a pool only to an address that has no other.
+    // Make two passes. In the second, a title, a /32 or the mask of a reservation implies a pool, but only for an
+    // address that has no other pool.
     for is_last_resort in [false, true] {
         for (at, entry) in entries.all.iter().enumerate() {
             let table = entries.tables.table_of(entry.row);

@@ -16,7 +16,8 @@ use crate::mapping::vocabulary::QUANTITY_HEADING_WORDS;
 use crate::text::address::is_mac;
 use crate::text::words::heading_has_any_word;
 
-/// One message for each section of a table that seems to list hosts, and has no address.
+/// Returns an error message for each section of a table that has no address, but seems to list hosts by their last
+/// octets.
 pub(crate) fn unread_octet_messages(assignment: &Assignment) -> Vec<String> {
     let (entries, mut messages) = (&assignment.entries, Vec::new());
     for table in entries
@@ -25,7 +26,8 @@ pub(crate) fn unread_octet_messages(assignment: &Assignment) -> Vec<String> {
         .iter()
         .filter(|it| it.is_hand_written() && it.native.is_none())
     {
-        // The search goes upwards. `end` is the end of the current section, which a title with a network begins.
+        // Search from the last row upwards. `end` is the end of the current section, and a title with a network begins
+        // a section.
         let (mut end, mut has_address) = (table.grid.len(), false);
         for row in (0..table.grid.len()).rev() {
             let title = TableNetwork::in_section_title(&table.grid.cells(row));
@@ -101,11 +103,13 @@ fn section_message(
             _ => false,
         };
         let octets: Vec<_> = rows.iter().filter(|it| is_open && is_partial_address(it.at(at))).collect();
-        // Without a network, the numbers 1, 2, 3 probably only count the rows.
+        // Detect a column that runs 1, 2, 3. If no network is known, such numbers are probably row numbers, not last
+        // octets.
         let counts_rows = (1..=u8::MAX).zip(&octets).all(|(nth, it)| parse_octet(it.at(at)) == Some(nth));
         let first = octets.first().filter(|_| octets.len() * 2 >= rows.len() && (network.is_some() || (names_hosts && !counts_rows)))?;
         let network = format!("network = \"{}\"", network.map_or("CIDR".to_owned(), |it| it.to_string()));
-        // The columns of a section that is only a part of its table have the headings of other rows.
+        // If the section is only a part of its table, advise a separate table, because the columns' headings belong to
+        // other rows.
         let advice = if is_whole_table {
             let [hosts, ignore] = ["cidr", "ignore"].map(|it| table.column_setting(at, it));
             format!("If it is, use {hosts}, and {}. If not, use {ignore}", table.table_setting(&network))

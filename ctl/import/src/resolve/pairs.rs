@@ -1,7 +1,8 @@
 //! Decides whether `10.0.0.20/21` is an address with a prefix length, or the two addresses of a high-availability pair.
 //!
-//! It is a prefix length if a pool or another row has that subnet, or if other hosts in its column have that length. Otherwise it
-//! is a pair, unless the column shows that it is written with lengths and no smaller known network contradicts this one.
+//! The number is a prefix length if a pool or another row has that subnet, or if other hosts in the column have that
+//! length. It is also a prefix length if the column is written with lengths, and no smaller known network contradicts
+//! the subnet. Otherwise the cell is a pair.
 
 use std::collections::HashSet;
 
@@ -13,7 +14,7 @@ use crate::grid::TableSource;
 use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
 use crate::text::address::{self, AddressSpan};
 
-/// Adds an entry for the second address of each pair.
+/// Adds an entry for the second address of each high-availability pair, such as 10.0.0.21 for `10.0.0.20/21`.
 pub(super) fn add_ha_partner_addresses(
     entries: &mut Entries,
     pools: &ImportPoolIndex,
@@ -31,7 +32,8 @@ pub(super) fn add_ha_partner_addresses(
         .iter()
         .flat_map(|it| it.networks_above(u64::MAX))
         .collect();
-    // `10.0.0.30/31` looks like a network, and is no evidence for itself.
+    // Do not count a /31 as a known network. The pair `10.0.0.30/31` looks like a network, and must not serve as
+    // evidence for itself.
     networks.retain(|network| network.length() != 31);
     networks.extend(&entries.other_networks);
     networks.extend(entries.rowless_networks.keys().map(|(_, it)| it));
@@ -74,7 +76,8 @@ pub(super) fn add_ha_partner_addresses(
     entries.all.sort_by_key(|entry| entry.row);
 }
 
-/// The two readings of an ambiguous cell: the subnet if the number is a prefix length, and the second address if it is a pair.
+/// For an ambiguous cell such as `10.0.0.20/21`, returns both readings: the subnet if the number is a prefix length,
+/// and the second address if the cell is a pair.
 fn ha_pair_candidate(entries: &Entries, at: usize) -> Option<(Prefix, AddressSpan)> {
     let entry = &entries.all[at];
     let (subnet, partner) = address::subnet_and_pair_readings(entry.span.first)?;

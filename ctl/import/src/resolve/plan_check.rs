@@ -32,7 +32,7 @@ type StatedSubnets<'a> = BTreeMap<(u32, Prefix), Vec<&'a AddressEntry>>;
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Deviation {
     Mask,
-    /// A mask yields to the pool's mask. The field says whether the address has a pool.
+    /// The pool's mask overrides the mask in a row. The field says whether the address has a pool.
     OverriddenMask(bool),
     Name,
     Mac,
@@ -93,7 +93,8 @@ pub(crate) fn check_plan(
         check_masks(entries, &stated, pools, &mut stops);
     }
     notes.extend(remarks.into_messages());
-    // A recovery records what is in use, and must not wait for a better sheet.
+    // In a recovery, only report the differences. A recovery must record what is in use without waiting for a corrected
+    // sheet.
     if entries.tables.task == Task::Recover {
         notes.extend(stops.into_messages());
         return Vec::new();
@@ -174,7 +175,8 @@ fn check_masks(
             .at_beside(&entries.tables.location(host.row))
     };
     let mut has_typo = false;
-    // One mistyped mask must not carve a pool out of the subnet of the other hosts.
+    // Detect a single host whose mask is longer than that of the hosts around it. One mistyped mask must not carve a
+    // pool out of their subnet.
     for (&(space, subnet), hosts) in stated {
         let is_new = pools
             .find_exact(&entries.tables.spaces[space as usize], subnet)
@@ -254,7 +256,8 @@ fn other_holder(entries: &Entries, entry: &AddressEntry) -> Option<(Deviation, S
             return Some((Deviation::Name, describe("name", planned, own, at)));
         }
     }
-    // A MAC address beyond an empty column and beside another address may belong to a second table.
+    // Refuse a MAC address that is beyond an empty column and beside another address, because it may belong to a second
+    // table.
     if let Some((at, mac)) = table.cells(row).with_meaning(&mac_meaning()).next()
         && (at.min(column)..at.max(column)).any(|it| table.mapped_column(it).is_none())
         && !table.columns.columns[at].is_literal

@@ -14,7 +14,8 @@ use crate::grid::TableSource;
 use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
 use crate::text::address::{self, AddressItem};
 
-/// The prefix lengths that a bare `/NUMBER` can be. A shorter or longer one is more likely a date or a port.
+/// The numbers that are read as a prefix length in a bare `/NUMBER`. A smaller or larger number is more likely a date
+/// or a port.
 const BARE_LENGTHS: std::ops::RangeInclusive<u8> = 16..=30;
 const NETWORKS_SHOWN_MAX: usize = 10;
 
@@ -33,12 +34,13 @@ pub(super) fn prose_cells(entries: &Entries) -> impl Iterator<Item = (SourceLine
         })
 }
 
-/// One message for the networks in each file's text that get no pool.
+/// Returns one warning per file about the networks that only the text outside its tables names, and that get no pool.
 pub(super) fn unused_network_messages(entries: &Entries, pools: &ImportPoolIndex) -> Vec<String> {
     let mut by_file: BTreeMap<_, (_, BTreeSet<Prefix>)> = BTreeMap::new();
     for (line, cell) in prose_cells(entries) {
         for item in address::scan_for_addresses(cell).items {
-            // Inside a pool, the coverage check decides about the network's addresses.
+            // Report only networks outside all pools. Inside a pool, the coverage check decides about a network's
+            // addresses.
             if let AddressItem::Network(block) = item
                 && !block.is_single()
                 && block.length() > 0
@@ -69,7 +71,8 @@ pub(super) fn unused_network_messages(entries: &Entries, pools: &ImportPoolIndex
     messages.collect()
 }
 
-/// One message for the masks in each file's text that no pool of the import has.
+/// Returns one warning per file about the masks that the text outside its tables names, and that no pool of the import
+/// has.
 pub(super) fn unused_mask_messages(entries: &Entries, pools: &ImportPoolIndex) -> Vec<String> {
     let (lengths, mut found) = (
         LazyCell::new(|| pool_lengths(entries, pools)),

@@ -1,7 +1,7 @@
-//! The rule for ranges: in a column that is read or headed as a range, a cell with two numbers that could be the ends of a range
-//! yields the whole range, or stops the import.
+//! Checks that no range in a cell is missed. In a column whose field or heading says that it holds ranges, a cell with
+//! two numbers that could be the ends of a range either yields the whole range or stops the import.
 //!
-//! The rule does not depend on how the column got its field. Only a column that the user has excluded is exempt.
+//! This rule does not depend on how the column got its field. Only a column that the user has excluded is exempt.
 
 use ipam_types::prefix::Prefix;
 
@@ -21,17 +21,19 @@ use crate::text::address::{AddressSpan, is_mac, possible_ranges};
 use crate::text::status_words::{is_date_or_time, says_only_dynamic};
 use crate::text::words::heading_has_any_word;
 
-/// A column to which the rule applies.
+/// A column whose field or heading says that it holds ranges, so that its cells are checked for ranges that the parser
+/// missed.
 #[derive(Debug)]
 pub(super) struct RangeColumn {
     pub(super) index: usize,
-    /// The column with the last address, if this column has only the first.
+    /// The column with the range's last address, if this column has only the first address.
     last: Option<usize>,
-    /// Whether two addresses in a list may be the ends of a range, too. Under `Reserved` they are two addresses.
+    /// Whether a list of two addresses may also be the ends of a range. It is false under a heading such as `Reserved`,
+    /// where they are two separate addresses.
     expects_range: bool,
 }
 
-/// The columns of a table that are read or headed as a range.
+/// Returns the columns of a table whose field or heading says that they hold ranges.
 pub(super) fn range_columns(table: &ClassifiedTable) -> Vec<RangeColumn> {
     if matches!(
         table.grid.origin,
@@ -45,7 +47,8 @@ pub(super) fn range_columns(table: &ClassifiedTable) -> Vec<RangeColumn> {
     let is_end = |at: usize, end: ColumnMeaning| {
         indexes.contains(&at)
             && guess_heading_meaning(&columns[at].heading) == end
-            // `First router` and `Last router` are two devices, if the user says that they are reserved.
+            // Columns such as `First router` and `Last router` are two devices, not the ends of a range, if the user
+            // has mapped them as reserved.
             && !columns[at].is_reserved_device()
     };
     let found = indexes.iter().map(|&index| {
@@ -61,7 +64,8 @@ pub(super) fn range_columns(table: &ClassifiedTable) -> Vec<RangeColumn> {
             .iter()
             .find(|it| it.0 == index)
             .map(|it| it.1);
-        // `DHCP start` and `DHCP end` belong together even if their cells kept the guess from seeing that.
+        // Pair adjacent columns such as `DHCP start` and `DHCP end` by their headings, even if the guessed mapping did
+        // not pair them because of their cells.
         let is_headed =
             is_end(index, ColumnMeaning::First) && is_end(index + 1, ColumnMeaning::Last);
         RangeColumn {
@@ -77,7 +81,8 @@ pub(super) fn range_columns(table: &ClassifiedTable) -> Vec<RangeColumn> {
 }
 
 impl TableColumn {
-    /// Whether the user has reserved a column whose heading names a device, and no range as in `DHCP server start`.
+    /// Whether the user has mapped the column as reserved, and its heading names a device but no range.
+    /// `DHCP server start` names both, and does not count.
     fn is_reserved_device(&self) -> bool {
         let has_any = |words| heading_has_any_word(&self.heading, words);
         self.is_literal
@@ -99,7 +104,7 @@ impl RangeColumn {
         }
     }
 
-    /// The advice for a row whose cell could be a range, and was not read as one.
+    /// Returns the advice for a row whose cell could be a range, but was not read as a range.
     pub(super) fn advice(&self, cells: &RowCells<'_>) -> String {
         let (table, column) = (cells.table, cells.column(self.index));
         let is_own = matches!(
@@ -125,7 +130,7 @@ impl RangeColumn {
                 table.column_setting(last, &format!("{kind}-last"))
             ),
         };
-        // Ignoring the column of the rows' own addresses would drop every row.
+        // Do not advise ignoring the column of the rows' own addresses, because that would drop every row.
         let ignore = (!is_own).then(|| {
             format!(
                 ". If it has no addresses in use, use {}",
@@ -151,7 +156,7 @@ impl RangeColumn {
     ) -> Option<AddressSpan> {
         let (entries, row) = (&assignment.entries, cells.table.row_number(cells.row));
         let own = entries.of_row(row);
-        // Last octets belong to the row's IPv4 network, even if an IPv6 network comes first.
+        // Complete last octets from the row's IPv4 network, even if an IPv6 network comes first.
         let near = own
             .iter()
             .find(|it| it.span.first.is_ipv4())
@@ -185,7 +190,8 @@ impl RangeColumn {
             }
             None => pools.pools_within(name, block).next().is_some(),
         };
-        // Cisco writes an excluded range as its two ends, with a space between them.
+        // Expect a range in two addresses with a space between them under a heading about exclusions, because Cisco
+        // writes excluded ranges in this way.
         let is_cisco_pair = text.split(' ').count() == 2
             && !text.contains([',', ';', '\n'])
             && heading_has_any_word(&cells.column(self.index).heading, "exclu");
@@ -202,7 +208,8 @@ impl RangeColumn {
     }
 }
 
-/// Replaces the MAC addresses in a text. In `NAME-MAC-ADDRESS`, the last byte would look like the beginning of a range.
+/// Replaces each MAC address in a text with a placeholder. Otherwise, in `NAME-MAC-ADDRESS`, the MAC's last byte would
+/// look like the start of a range.
 fn without_joined_macs(mut text: String) -> String {
     const MAC_LENGTH: usize = "00:00:00:00:00:00".len();
     let is_part = |it: char| it == ':' || it.is_ascii_hexdigit();

@@ -1,4 +1,4 @@
-//! The first phase: reads the rows of all tables into [`Entries`].
+//! The first phase of resolving tables: reads the rows of all tables into [`Entries`].
 
 use std::collections::{HashMap, HashSet};
 
@@ -29,7 +29,8 @@ pub(crate) fn read_entries(
     pools: &ImportPoolIndex,
     notes: &mut Vec<String>,
 ) -> Entries {
-    // The space of a row and the format of a table depend on the addresses, and change how the cells are read.
+    // The rows may be read up to three times. A row's space and a table's format follow from the addresses, but also
+    // change how the cells are read.
     let mut entries = read_rows(tables, other_networks);
     if choose_row_spaces(&mut entries, pools) {
         entries = read_rows(entries.tables, entries.other_networks);
@@ -53,8 +54,8 @@ pub(crate) fn read_entries(
     entries
 }
 
-/// Completes the last octets of the tables that have no network with the network of `--pool`. The pool called `name` may
-/// exist already, or have a row in the tables.
+/// Completes last octets, such as `.20`, with the network of `--pool` in the tables that have no network of their own.
+/// The pool called `name` may exist already, or have a row in the tables.
 pub(crate) fn complete_octets_from_pool(
     tables: &mut ImportTables,
     name: &str,
@@ -168,7 +169,7 @@ fn read_table_entries(entries: &mut Entries, table: usize) {
     }
 }
 
-/// Marks a lease as free if a later line of its lease file has the same address.
+/// Marks a DHCP lease as free if a later line of the same lease log has the same address.
 fn drop_replaced_leases(entries: &mut Entries) {
     let mut later = HashSet::new();
     for at in (0..entries.all.len()).rev() {
@@ -191,7 +192,7 @@ fn drop_replaced_leases(entries: &mut Entries) {
     }
 }
 
-/// Records the network of each table that has one, so that the network gets a pool.
+/// Records the network that the mapping states for a whole table, so that the network gets a pool.
 fn add_table_networks(entries: &mut Entries) {
     for of_row in entries.all.chunk_by(|one, other| one.row == other.row) {
         let AddressEntry { row, space, .. } = of_row[0];

@@ -17,8 +17,8 @@ use crate::read::native_format;
 use crate::text::status_words::STATIC_WORDS;
 use crate::text::words::heading_has_any_word;
 
-/// The note for a file of leases. The DHCP server goes on renewing the leases, so a claim that ended with its lease would free an
-/// address in use.
+/// The note for a file of DHCP leases. Their expiry is not imported because the DHCP server goes on renewing them: a
+/// claim that ended with its lease would free an address in use.
 const LEASE_EXPIRY_NOTE: &str =
     "lease expiry times are not imported: each claim lasts until it is released";
 
@@ -79,7 +79,8 @@ fn host_remark(
             ),
         ));
     }
-    // If the row has another host, it counts as imported, and nothing else reports that this address gets no claim.
+    // Report an address that its pool reserves only if the row has another host. The row then counts as imported, so
+    // nothing else would say that this address gets no claim.
     if let Some(reason) = entries.reservation_reason(entry, pools) {
         let hosts = entries
             .of_row(entry.row)
@@ -160,7 +161,8 @@ fn block_remark(
                 .filter(|(at, _)| !entry.is_secondary || *at == column)
                 .map(|(_, it)| it);
             let source = entries.column_of(entry);
-            // A field applies to a whole column, so it would turn the other rows' hosts into DHCP ranges too.
+            // In a column of addresses, advise editing the row's name instead of the field. A field applies to the
+            // whole column, and would turn the other rows' hosts into DHCP ranges too.
             let title = [ColumnMeaning::Name, ColumnMeaning::Description]
                 .iter()
                 .find_map(|it| cells.with_meaning(it).next());
@@ -188,14 +190,14 @@ fn block_remark(
     }
 }
 
-/// Says which columns were guessed, and which are not read.
+/// Returns remarks that say which columns had their meaning guessed, and which columns are not read.
 pub(crate) fn column_remarks(tables: &ImportTables) -> Vec<String> {
     let mut remarks = Vec::new();
     for table in &tables.all {
         let file = &table.grid.file;
         remarks.extend(table.remarks().iter().map(|it| format!("{file}: {it}")));
     }
-    // The tables of one file may have the same remarks.
+    // Remove duplicates, because several tables of one file may have the same remarks.
     let mut seen = HashSet::new();
     remarks.retain(|remark| seen.insert(remark.clone()));
     remarks
@@ -236,7 +238,8 @@ impl ClassifiedTable {
                     remarks.push(format!("the states in column {heading} are not stored"));
                     ""
                 }
-                // The column has a heading for addresses, but its cells are something else.
+                // Report a column that is ignored because its heading suggests addresses, but its cells hold something
+                // else.
                 (None, ColumnMeaning::Ignored)
                     if !column.is_certain()
                         && column.content.cells > 0

@@ -12,14 +12,14 @@ use crate::text::address::AddressSpan;
 /// The shortest mask of a host that implies a subnet. A shorter mask, such as /0, is a placeholder.
 pub(super) const IMPLIED_PREFIX_LENGTH_MIN: u8 = 8;
 
-/// The role of addresses in a row. If several rows have an address, the earliest variant gets it.
+/// What an address means in its row. If several rows have the same address, the role that is declared first gets it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum AddressRole {
     Network,
-    /// The block of a row with ipamd's own headings.
+    /// The block of a row in a table with ipamd's own headings.
     Native,
     Host,
-    /// An address of the same host, from a column that is not known.
+    /// A further address of the row's host, from a column other than the main address column.
     Extra,
     Gateway,
     Range,
@@ -55,7 +55,7 @@ pub(super) struct RowAddressSpan {
 }
 
 impl RowAddressSpan {
-    /// Addresses whose subnet the row does not state.
+    /// Creates a span for addresses whose subnet the row does not state.
     pub(super) fn new(role: AddressRole, span: AddressSpan, column: usize) -> Self {
         Self {
             role,
@@ -89,8 +89,9 @@ impl RowSkipReason {
 pub(super) struct RowAddresses {
     pub(super) spans: Vec<RowAddressSpan>,
     pub(super) skip_reason: Option<RowSkipReason>,
-    /// [`ColumnMeaning::First`] or [`ColumnMeaning::Last`] if the row marks an end of a range, as "DHCP start" does, and the
-    /// name that the row of the other end must have. The name is empty if the text has a word such as "DHCP" or "range".
+    /// Set if the row marks an end of a range, as "DHCP start" does. It holds [`ColumnMeaning::First`] or
+    /// [`ColumnMeaning::Last`], and the name that the row of the other end must have. That name is empty if the text
+    /// has a word such as "DHCP" or "range".
     pub(super) range_bound: Option<(ColumnMeaning, String)>,
 }
 
@@ -101,7 +102,8 @@ pub(super) fn push_unique_span(parts: &mut Vec<RowAddressSpan>, part: RowAddress
 }
 
 impl RowAddresses {
-    /// Remembers a row that starts a range, and adds the range to the row that ends it.
+    /// Joins two rows such as "DHCP start" and "DHCP end" into a reserved range. A start row is remembered in `starts`,
+    /// and the range is added to the end row.
     pub(super) fn add_range_between_rows(&mut self, starts: &mut HashMap<String, Address>) {
         let own = self
             .spans

@@ -1,7 +1,8 @@
-//! Chooses the space among whose pools a recovery reads a row that names none.
+//! In a recovery, chooses the space for each row that names no space.
 //!
-//! The meaning of a cell depends on its pool. In a space without that pool, a claimed block would count as a new network, and an
-//! address in a text would be skipped. The plan refuses the rows that fit several spaces.
+//! The meaning of a cell depends on its pool. If the row were read in a space without that pool, a claimed block would
+//! count as a new network, and an address in a text would be skipped. The plan refuses the rows that fit several
+//! spaces.
 
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
@@ -46,7 +47,8 @@ pub(super) fn names_space(tables: &ImportTables, row: u32) -> bool {
     tables.table_of(row).mapping.space.is_some() || tables.cells_of(row).has(&ColumnMeaning::Space)
 }
 
-/// The space of the pool that the row names or that has its first entry, unless that is the default space.
+/// Returns the space of a row's pool, which is the pool that the row names or else a pool that contains its first
+/// entry. Returns `None` if the row stays in the default space.
 fn other_space_of_row<'p>(
     tables: &ImportTables,
     entry: &AddressEntry,

@@ -1,4 +1,4 @@
-//! The last phase: turns each row into facts.
+//! The last phase of resolving tables: turns each row into facts.
 
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
@@ -25,7 +25,8 @@ use crate::inventory::pools::ImportPoolIndex;
 use crate::read::parsed_row::ParsedRow;
 use crate::text::address::has_address_cell;
 
-/// The facts of the rows, other than their networks. They are made on demand, so that they are never all in memory.
+/// Produces the facts of the tables' rows, except for networks. The facts are built on demand, so that they are never
+/// all in memory.
 #[derive(Debug, Default)]
 pub(crate) struct TableFacts {
     assignment: Assignment,
@@ -55,7 +56,7 @@ impl TableFacts {
         self.tables().row_count()
     }
 
-    /// The space whose pools [`Self::row_items`] needs.
+    /// The space of a row. [`Self::row_items`] needs the pools of this space.
     pub(crate) fn row_space(&self, row: usize) -> &Name {
         let entries = &self.assignment.entries;
         let entry = entries.of_row(to_u32_index(row)).first();
@@ -101,8 +102,8 @@ impl TableFacts {
         first.into_iter().chain(facts.map(Item::Fact)).collect()
     }
 
-    /// The DHCP ranges that the import offers to their pools. The other ranges and reservations are cut out of each, but the hosts
-    /// are not: they become fixed hosts.
+    /// Returns the DHCP ranges that the import tries to add to their pools. Other ranges and reservations are cut out
+    /// of each DHCP range, but hosts are not: they become fixed hosts.
     pub(crate) fn dhcp_ranges(&self, pools: &ImportPoolIndex) -> Vec<(SourceLine, Addresses)> {
         let entries = &self.assignment.entries;
         let ranges = entries.all.iter().enumerate().filter(|(_, it)| {
@@ -181,7 +182,7 @@ impl TableFacts {
             }),
             role if role.is_host() && entry.span.first == entry.span.last => {
                 let mut host = self.entry_host(entry);
-                // Ask the pool too, because in a dry run it has not received the range.
+                // Also check that the pool has the DHCP range, because a dry run does not really add it.
                 host.claim.in_dhcp_range =
                     is_leasable && pools.overlaps_dhcp_range(entries.space_of(entry), entry.span);
                 Subject::Host(Box::new(host))
@@ -267,14 +268,14 @@ impl TableFacts {
     }
 }
 
-/// Whether a row appears in the counts. A title that only mentions an address does not.
+/// Whether a row is counted in the import's summary. Text outside the tables that only mentions an address is not.
 fn is_row_counted(tables: &ImportTables, row: usize) -> bool {
     let (table, row) = tables.locate_row(to_u32_index(row));
     table.grid.origin != TableSource::Title || has_address_cell(&table.grid.cells(row))
 }
 
-/// Skips an entry whose addresses the entry `first` has. Returns `None` if a recovery merges the two hosts instead, which it does
-/// unless both name a holder in the same file.
+/// Returns the reason to skip an entry that repeats the addresses of the entry `first`. Returns `None` if a recovery
+/// merges the two hosts instead, which it does unless both name a holder in the same file.
 fn skip_repeated(
     entries: &Entries,
     first: &AddressEntry,

@@ -20,8 +20,8 @@ pub(super) struct SharedLabels {
     superseded: HashSet<(u32, AddressSpan)>,
 }
 
-/// Whether a `later` row with the same address describes the same host, and so may add labels. A lease or a sighting may be of
-/// another machine.
+/// Whether a `later` row with the same address as `first` describes the same host, and so may add labels. A DHCP lease
+/// or a sighting never does, because it may be of another device.
 pub(super) fn adds_labels(
     tables: &ImportTables,
     first: &AddressEntry,

@@ -28,7 +28,7 @@ use crate::text::words::{heading_has_any_word, normalize_heading};
 pub(super) struct ClassifiedTable {
     pub(super) grid: ImportTable,
     pub(super) mapping: TableMapping,
-    /// See [`MappedTable::shift`].
+    /// The number of lines by which the table has moved down since the mapping was written; see [`MappedTable::shift`].
     pub(super) shift: i64,
     pub(super) in_use: InUse,
     pub(super) columns: TableColumns,
@@ -42,7 +42,7 @@ pub(super) struct ClassifiedTable {
     has_lease_heading: bool,
     /// Whether every row has the state `available`. The word then means that a network works, as in AWS, and not that it is unused.
     pub(super) is_all_available: bool,
-    /// Networks that are named above the headings.
+    /// The networks that the title above the table's headings names.
     pub(super) title_networks: Vec<Prefix>,
 }
 
@@ -65,7 +65,7 @@ pub(super) struct RowFault {
     pub(super) kind: FaultKind,
 }
 
-/// The kind of a fault, which decides the advice.
+/// The kind of error in a row, which decides the advice that the user gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum FaultKind {
     NoNetwork,
@@ -140,8 +140,8 @@ impl<'a> RowCells<'a> {
             .map_or("", |(_, cell)| cell)
     }
 
-    /// The column with the mask for a column of addresses. A column of masks that is not a companion applies to the row's first
-    /// address of the mask's family.
+    /// Finds the column with the mask for a column of addresses. A mask column that is not paired with a particular
+    /// address column applies to the row's first address of the mask's family.
     pub(super) fn mask_column(&self, column: usize, is_first: bool) -> Option<usize> {
         if let Some(own) = self.table.columns.companion(column, &ColumnMeaning::Mask) {
             return Some(own);
@@ -168,7 +168,8 @@ impl<'a> RowCells<'a> {
         applies.then_some(at)
     }
 
-    /// The network that begins at the address `bare`, if the row's other cells have exactly one such network with its length.
+    /// Returns the network that begins at the address `bare`, if the row's other cells have exactly one such network
+    /// with a prefix length.
     pub(super) fn network_with_length(&self, bare: AddressItem) -> Option<AddressItem> {
         let mut networks = self
             .with_meaning(&ColumnMeaning::Other)
@@ -306,7 +307,8 @@ impl ClassifiedTable {
         to_u32_index(self.first_row + row)
     }
 
-    /// Whether the reader of ipamd's own format takes a column.
+    /// Whether a column sets an API field in a table with ipamd's own headings, so that the reader of that format
+    /// handles it.
     pub(super) fn is_native_column(&self, column: usize) -> bool {
         let field = self.native.as_ref().and_then(|it| it.fields.get(column));
         field.is_some_and(Option::is_some)
@@ -317,7 +319,8 @@ impl ClassifiedTable {
         self.columns.has_column_meaning(&ColumnMeaning::Expires)
     }
 
-    /// Whether the table's rows may be leases. Windows mixes its leases with reservations, so they need not all be leases.
+    /// Whether the table's rows may be DHCP leases. They need not all be leases, because Windows mixes its leases with
+    /// reservations.
     pub(super) fn may_have_leases(&self) -> bool {
         self.is_lease_log() || self.has_lease_heading || self.grid.origin == TableSource::FreeText
     }
@@ -428,7 +431,7 @@ impl ClassifiedTable {
             let Some((_, before)) = first.iter().find(|(before, _)| *before == meaning) else {
                 first.push((meaning, cell));
                 if let ColumnMeaning::Label(key) = meaning {
-                    // A spreadsheet may have saved VLAN 30 as `30.0`.
+                    // Normalize a VLAN ID, because a spreadsheet may have saved VLAN 30 as `30.0`.
                     let number = parse_integer_cell(cell).filter(|_| key == "vlan");
                     let text = number.map_or_else(|| cell.to_owned(), |number| number.to_string());
                     labels.insert(key.clone(), text);

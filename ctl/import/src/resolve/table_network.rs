@@ -48,7 +48,8 @@ pub(super) fn complete_octets(
                 continue;
             };
             let is_meant = match meaning {
-                // `5/6` or `ca. 5` is completed too, so that it is either read or stops the import.
+                // Also complete an irregular cell such as `5/6` or `ca. 5`, so that it is either read or stops the
+                // import.
                 Address => {
                     is_partial_address(cell)
                         || (with_octets.contains(&at)

@@ -1,4 +1,5 @@
-//! The tables of an import, which are the input of the first phase. Their rows have consecutive numbers across all tables.
+//! The tables of an import, which are the input of `read_entries`. Their rows are numbered consecutively across all
+//! tables.
 
 use std::collections::HashMap;
 
@@ -105,8 +106,8 @@ impl ImportTables {
             })
     }
 
-    /// Moves the tables of leases and of unnamed addresses to the end. Of two rows with the same address or name, the first
-    /// row counts, and in a recovery that must not be a mere sighting.
+    /// Moves the tables of DHCP leases and of unnamed addresses to the end. If two rows have the same address or name,
+    /// the first row wins, and in a recovery that must not be a mere sighting.
     fn sort_sightings_last(&mut self) {
         self.all.sort_by_key(|table| {
             let is_unnamed = table.grid.origin != TableSource::Title
@@ -138,15 +139,15 @@ impl ImportTables {
         (self.all.iter()).any(|table| table.grid.origin == TableSource::FreeText)
     }
 
-    /// The blocks in free text that are skipped for this reason.
+    /// The blocks in free text that are skipped for the given `reason`.
     pub(crate) fn skipped_text_blocks(&self, reason: SkipReason) -> impl Iterator<Item = Prefix> {
         let rows = self.all.iter().flat_map(|table| &table.grid.text_rows);
         rows.filter(move |row| row.skip_reason == Some(reason))
             .flat_map(|row| row.span.blocks())
     }
 
-    /// The cells of each column that has "pool" in its heading and is not read. Only a table with ipamd's own headings can
-    /// name a row's pool.
+    /// Returns the cells of each column that has "pool" in its heading but is not read. Such a column is unread because
+    /// only a table with ipamd's own headings can name a row's pool.
     pub(crate) fn unread_pool_cells(&self) -> Vec<(SourceLine, String)> {
         let mut cells = Vec::new();
         for table in &self.all {

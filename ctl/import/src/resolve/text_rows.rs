@@ -1,4 +1,5 @@
-//! Resolves the rows that `--from text` has made. They are claimed only in existing pools, and create none.
+//! Resolves the rows that `--from text` has found. Their addresses are claimed only in existing pools, and no pools are
+//! created.
 
 use std::collections::BTreeSet;
 

@@ -100,7 +100,8 @@ fn doubtful_range_messages(entries: &Entries, pools: &ImportPoolIndex) -> Vec<St
     found.into_messages()
 }
 
-/// The kind of doubt about an entry, and the rest of the sentence that begins with its addresses.
+/// Checks whether a range may be imported differently than it was meant. Returns a key that groups similar warnings,
+/// and the warning's text, which follows the entry's addresses.
 fn range_doubt(
     entries: &Entries,
     entry: &AddressEntry,
@@ -172,7 +173,8 @@ fn network_heading_messages(assignment: &Assignment) -> Vec<String> {
     found.into_messages()
 }
 
-/// Warns of each column that is headed as a gateway, and is read as the rows' own addresses because the table has no others.
+/// Warns about each column that has a gateway's heading, but is read as the rows' own addresses because the table has
+/// no other addresses.
 fn gateway_as_host_messages(entries: &Entries) -> Vec<String> {
     let (mut messages, mut seen) = (Vec::new(), HashSet::new());
     for entry in entries.all.iter().filter(|it| it.role == AddressRole::Host) {
@@ -192,7 +194,8 @@ fn gateway_as_host_messages(entries: &Entries) -> Vec<String> {
     messages
 }
 
-/// Warns of two columns that are taken for the bounds of their networks although their headings do not say so. They may be two devices.
+/// Warns about two columns that are read as the first and last address of each row's network, although their headings
+/// do not say so. The addresses may belong to two devices.
 fn guessed_bounds_messages(assignment: &Assignment) -> Vec<String> {
     let (entries, mut messages) = (&assignment.entries, Vec::new());
     for table in entries.tables.all.iter().filter(|it| it.grid.len() > 0) {

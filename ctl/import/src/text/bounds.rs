@@ -4,14 +4,17 @@ use ipam_types::prefix::{Address, Family, Prefix, address_number, address_of_num
 
 use super::address::AddressSpan;
 
-/// Whether an address is the second or the last but one of a network.
+/// Whether an address is the first or last usable address of a network, such as .1 or .254 in a /24.
 pub(crate) fn is_first_or_last_host(address: Address, network: Prefix) -> bool {
     let is_near = |end| address_number(address).abs_diff(address_number(end)) == 1;
     network.contains_address(address) && (is_near(network.first()) || is_near(network.last()))
 }
 
-/// Whether a range has all usable addresses of a network. It may lack the first or the last one if that is taken, as by a gateway.
-/// Its end may be abbreviated: it lacks at most a 256th of the network, or has `::` in place of the last groups of `ffff`.
+/// Whether a range has all usable addresses of a network. The first or last usable address may be missing if `is_taken`
+/// says that it is taken, as by a gateway.
+///
+/// The range's end may also be abbreviated: it may fall short by a 256th of the network, or have `::` in place of the
+/// last groups of `ffff`.
 pub(crate) fn covers_whole_network(
     span: AddressSpan,
     network: Prefix,

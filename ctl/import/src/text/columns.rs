@@ -10,15 +10,18 @@ use super::formula_escape::{escape_formula, escape_formula_or_conversion};
 /// A column: its heading, and the path of its value in the API object.
 pub(crate) type CsvColumn = (&'static str, &'static [&'static str]);
 
-/// The field of `status` in which an export names its tenant. A column `tenant` would keep the rows out of a copy.
+/// The field of `status`, and the column, in which an export names its tenant. It is not called `tenant`, because that
+/// column would prevent importing the rows into another tenant.
 pub(crate) const EXPORTED_FROM: &str = "exportedFrom";
 const EXPORTED_FROM_COLUMN: CsvColumn = (EXPORTED_FROM, &["status", EXPORTED_FROM]);
 
-/// The field of `status` with an export's cluster, revision and time. In one cell, a spreadsheet converts none of them.
+/// The field of `status` with an export's cluster, revision and time. They share one cell, so that a spreadsheet does
+/// not convert them as numbers or dates.
 pub(crate) const EXPORT_STAMP: &str = "exportStamp";
 const EXPORT_STAMP_COLUMN: CsvColumn = (EXPORT_STAMP, &["status", EXPORT_STAMP]);
 
-/// The columns of claims. `pool` and `cidr` are the allocated ones, so that an import restores the same block.
+/// The CSV columns of exported claims. `pool` and `cidr` hold the allocated pool and block, so that an import restores
+/// the same block.
 pub(crate) const CLAIM_COLUMNS: &[CsvColumn] = &[
     ("name", &["name"]),
     ("pool", &["status", "pool"]),
@@ -35,14 +38,15 @@ pub(crate) const CLAIM_COLUMNS: &[CsvColumn] = &[
     ("generation", &["status", "generation"]),
     ("allocatedAt", &["status", "allocatedAt"]),
     ("expiresAt", &["status", "expiresAt"]),
-    // Spreadsheets use the headings `class` and `scope` for other things.
+    // The class's columns have longer names than their fields, because spreadsheets use the headings `class` and
+    // `scope` for other things.
     ("className", &["class"]),
     ("classScope", &["scope"]),
     ("classTarget", &["target"]),
     ("grownFrom", &["status", "grownFrom"]),
     ("reclaimAt", &["status", "reclaimAt"]),
     ("poolSelector", &["poolSelector"]),
-    // In a spreadsheet, a column `router` has the gateway.
+    // The column is not called `router`, because in a spreadsheet that heading means the gateway.
     ("isRouter", &["router"]),
     ("inDhcpRange", &["inDhcpRange"]),
     ("manager", &["status", "manager"]),
@@ -133,7 +137,7 @@ pub(crate) const POOL_COLUMNS: &[CsvColumn] = &[
     EXPORT_STAMP_COLUMN,
 ];
 
-/// Columns of claims and allocations that an import ignores: the system assigned them.
+/// The columns of claims and allocations that an import ignores, because the server assigns their values.
 pub(crate) const SERVER_ASSIGNED_COLUMNS: &[&str] = &[
     "phase",
     "generation",
@@ -148,7 +152,7 @@ pub(crate) const SERVER_ASSIGNED_COLUMNS: &[&str] = &[
     "reason",
 ];
 
-/// Columns of pools that an import ignores: the system counted them.
+/// The columns of pools that an import ignores, because the server computes their values.
 pub(crate) const SERVER_COUNTED_COLUMNS: &[&str] = &[
     "phase",
     "addresses",
@@ -158,7 +162,8 @@ pub(crate) const SERVER_COUNTED_COLUMNS: &[&str] = &[
     "createdAt",
 ];
 
-/// Columns with names and other texts that users chose.
+/// The columns with names and other texts that users chose. An export escapes their cells, so that a spreadsheet does
+/// not convert them.
 const USER_TEXT_COLUMNS: &[&str] = &[
     "name",
     "claim",
@@ -177,12 +182,12 @@ const USER_TEXT_COLUMNS: &[&str] = &[
     "takenFrom",
     "controllers",
     "vlanDomain",
-    // A spreadsheet would take `1-9` for a date.
+    // VLAN ranges need escaping too, because a spreadsheet would take `1-9` for a date.
     "vlanRanges",
     EXPORTED_FROM,
 ];
 
-/// One row of CSV.
+/// Formats cells as one line of CSV, with formulas escaped.
 pub(crate) fn format_csv_row(cells: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     let mut row = String::new();
     for cell in cells {
@@ -192,22 +197,25 @@ pub(crate) fn format_csv_row(cells: impl IntoIterator<Item = impl AsRef<str>>) -
     row + "\n"
 }
 
-/// Appends the row of one document.
+/// Appends the CSV row of one API object, such as a claim or a pool, to `text`.
 pub(crate) fn append_csv_row(text: &mut String, columns: &[CsvColumn], document: &Value) {
     for (title, path) in columns {
         let value = match (*title, path) {
-            // A pool's own CIDRs also have the subnet and gateway of each.
+            // Prefer the pool's own `cidrs` to those in its status, because they also have each CIDR's subnet and
+            // gateway.
             ("cidrs", _) if document["cidrs"].is_array() => &document["cidrs"],
             _ => path.iter().fold(document, |at, field| &at[*field]),
         };
         match value {
             Value::Null => text.push(','),
-            // Unlike an empty cell, these override what a pool inherits or what its text implies.
+            // Write an empty list as `[]` and empty parameters as `{}`. Unlike an empty cell, they override what a pool
+            // inherits or what its text implies.
             Value::Array(items) if items.is_empty() => append_csv_cell(text, "[]"),
             Value::Object(pairs) if pairs.is_empty() && *title == "parameters" => {
                 append_csv_cell(text, "{}");
             }
-            // Keys named `tenant` and `name` must not be taken for a pool reference.
+            // Format maps as `key=value` pairs here. `format_csv_cell` would take a map with the keys `tenant` and
+            // `name` for a pool reference.
             Value::Object(pairs)
                 if matches!(
                     path,
@@ -252,7 +260,7 @@ fn format_csv_cell(value: &Value) -> String {
                 .collect();
             items.join(";")
         }
-        // A pool of another tenant.
+        // Write a reference to another tenant's pool as `TENANT/NAME`, and any other object as JSON.
         Value::Object(fields) => match (&fields.get("tenant"), &fields.get("name")) {
             (Some(Value::String(tenant)), Some(Value::String(name))) if fields.len() == 2 => {
                 format!("{tenant}/{name}")
@@ -262,7 +270,7 @@ fn format_csv_cell(value: &Value) -> String {
     }
 }
 
-/// Labels as `key=value;key=value`.
+/// Formats a map, such as a claim's labels, as `key=value;key=value`.
 fn format_key_value_pairs(fields: &Map<String, Value>) -> String {
     let pair = |(key, value): (&String, &Value)| {
         format!(
@@ -289,7 +297,7 @@ fn escape_separators(text: &str) -> String {
     escaped
 }
 
-/// The characters of a cell, marked if they were escaped with `\` and so are not separators.
+/// The characters of a cell, each with whether it was escaped with `\`. An escaped character is never a separator.
 type EscapedChars = Vec<(char, bool)>;
 
 fn parse_escaped_chars(cell: &str) -> EscapedChars {
@@ -322,7 +330,7 @@ fn trim_unescaped_spaces(part: &[(char, bool)]) -> String {
         .collect()
 }
 
-/// Several values from a cell.
+/// Splits a cell into its `;`-separated values, and drops the empty values.
 pub(crate) fn parse_list_cell(cell: &str) -> Vec<String> {
     let marked = parse_escaped_chars(cell);
     let parts = marked.split(|one| *one == (';', false));
@@ -341,7 +349,8 @@ pub(crate) fn parse_labels_cell(cell: &str) -> Result<Map<String, Value>, String
         return Ok(labels);
     }
     let marked = parse_escaped_chars(cell);
-    // Every exported label has a `=`, so a colon there is part of the key.
+    // Use `:` between key and value only if the cell has no `=`. Every exported label has a `=`, so a colon in an
+    // export is part of the key.
     let sign = if marked.contains(&('=', false)) {
         '='
     } else {
@@ -349,14 +358,14 @@ pub(crate) fn parse_labels_cell(cell: &str) -> Result<Map<String, Value>, String
     };
     let is_pair = |part: &&[(char, bool)]| part.contains(&(sign, false));
     let by_comma: Vec<&[(char, bool)]> = marked.split(|one| *one == (',', false)).collect();
-    // Commas are separators only if there is no other, and every part is a label or a bare word.
+    // Split at commas only if the cell has no `;`, and the parts are either all pairs or all bare words.
     let is_alike = by_comma.iter().all(is_pair) || !by_comma.iter().any(is_pair);
     let divider = if !marked.contains(&(';', false)) && by_comma.len() > 1 && is_alike {
         ','
     } else {
         ';'
     };
-    // An exported value may contain a line break.
+    // A line break separates labels only in the form `key: value`, because an exported value may contain a line break.
     let ends_a_part =
         |one: &(char, bool)| *one == (divider, false) || (sign == ':' && one.0 == '\n');
     let mut labels = Map::new();
@@ -378,7 +387,8 @@ pub(crate) fn parse_labels_cell(cell: &str) -> Result<Map<String, Value>, String
     Ok(labels)
 }
 
-/// An integer, which programs may write as `3600.0` or `3.6E+03`. `36.000` is refused: the point may be a thousands separator.
+/// Parses an integer, which programs may write as `3600.0` or `3.6E+03`. `36.000` is refused, because the point may be
+/// a thousands separator.
 pub(crate) fn parse_integer_cell(cell: &str) -> Option<u64> {
     if let Ok(number) = cell.parse() {
         return Some(number);

@@ -6,9 +6,10 @@ const FORMULA_PREFIXES: [char; 7] = ['=', '+', '-', '@', '\t', '\r', '\''];
 const NUMERIC_PUNCTUATION: &str = " .,/:+-%()$€£¥";
 const MONTHS: &str =
     "january february march april may june july august september october november december";
-/// Words after a digit: `1e5`, `3 pm`, `2026-12-01T10:00:00Z`.
+/// The words that may follow a digit in a number or a time, as in `1e5`, `3 pm` and `2026-12-01T10:00:00Z`.
 const NUMBER_AND_TIME_SUFFIXES: [&str; 5] = ["e", "am", "pm", "t", "z"];
-/// A longer whole number may come back with an exponent.
+/// The maximum number of digits in an integer that a spreadsheet saves unchanged. It may save a longer integer with an
+/// exponent.
 const EXACT_DIGITS_MAX: usize = 11;
 
 /// Escapes a cell that a spreadsheet would evaluate.
@@ -29,7 +30,7 @@ pub(crate) fn escape_formula_or_conversion(text: &str) -> String {
     }
 }
 
-/// Removes the escape from a cell.
+/// Removes the leading `'` with which an export has escaped a cell.
 pub(crate) fn unescape_formula(cell: &str) -> &str {
     match cell.strip_prefix('\'') {
         Some(text) if text.starts_with(FORMULA_PREFIXES) || spreadsheet_may_convert(text) => text,
@@ -37,7 +38,7 @@ pub(crate) fn unescape_formula(cell: &str) -> &str {
     }
 }
 
-/// Whether a spreadsheet may take this for a number, a date or a truth value, and save it in another spelling.
+/// Whether a spreadsheet may take `text` for a number, a date or a Boolean, and save it in another spelling.
 fn spreadsheet_may_convert(text: &str) -> bool {
     if text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.len() > EXACT_DIGITS_MAX || (text.len() > 1 && text.starts_with('0'));
@@ -46,7 +47,8 @@ fn spreadsheet_may_convert(text: &str) -> bool {
     if text == "true" || text == "false" {
         return true;
     }
-    // A date has three numbers, and four more with its time. Addresses have more, or `::`.
+    // Rule out IP addresses, which have more numbers than a date, or contain `::`. A date has at most three numbers, or
+    // seven with its time.
     let numbers_max = if text.contains(':') { 7 } else { 3 };
     let numbers = text.split(|character: char| !character.is_ascii_digit());
     let numbers = numbers.filter(|number| !number.is_empty()).count();

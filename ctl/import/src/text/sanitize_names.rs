@@ -6,19 +6,19 @@ use serde_json::{Map, Value, json};
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
-/// The annotation that keeps a name as it was written.
+/// The annotation that keeps the original text of a name that had to be changed to be valid.
 pub(crate) const ORIGINAL_NAME_ANNOTATION: &str = "writtenName";
-/// The annotation that keeps an owner as it was written.
+/// The annotation that keeps the original text of an owner that had to be changed to be valid.
 pub(crate) const ORIGINAL_OWNER_ANNOTATION: &str = "writtenOwner";
-/// The label of a refused row's reservation.
+/// The label of a reservation that holds the block of a refused row until the corrected row is imported.
 pub(crate) const REFUSED_ROW_LABEL: &str = "ipamd/refused-row";
-/// The beginning of the name of a refused row's reservation.
+/// The name prefix of a reservation that holds the block of a refused row.
 pub(crate) const REFUSED_ROW_NAME_PREFIX: &str = "refused-";
 
 /// The label of the exported reservations for other tenants' blocks. Its value is the tenant, or empty for the gateway of another tenant's pool.
 pub(crate) const OTHER_TENANT_LABEL: &str = "ipamd/other-tenant";
 
-/// The beginning of their names.
+/// The name prefix of the reservations that stand for other tenants' blocks in an export.
 pub(crate) const OTHER_TENANT_NAME_PREFIX: &str = "other-tenant-";
 
 /// The maximum length of a generated name, which leaves room for an address suffix.
@@ -33,7 +33,7 @@ pub(crate) fn sanitize_name(text: &str) -> Option<String> {
     (!name.is_empty()).then(|| name.to_owned())
 }
 
-/// Whether the name for a text lacks its end.
+/// Whether a text is so long that `sanitize_name` cuts off its end.
 pub(crate) fn is_name_shortened(text: &str) -> bool {
     let letters = |text: &str| text.bytes().filter(u8::is_ascii_alphanumeric).count();
     text.len() > NAME_BYTES_MAX
@@ -41,7 +41,7 @@ pub(crate) fn is_name_shortened(text: &str) -> bool {
             .is_some_and(|it| it.len() >= NAME_BYTES_MAX || letters(&it) < letters(text))
 }
 
-/// Whether a text has letters that no name can stand for.
+/// Whether a text has letters that cannot be converted to ASCII for a name, such as Cyrillic letters.
 pub(crate) fn has_foreign_letters(text: &str) -> bool {
     let mut letters = text.matches(|it: char| !it.is_ascii() && it.is_alphabetic());
     letters.any(|it| sanitize_name(it).is_none())
@@ -77,12 +77,12 @@ fn slugify(text: &str, keeps: impl Fn(char) -> bool) -> String {
     plain
 }
 
-/// The name of a claim whose row has none.
+/// The name of a claim whose row has no name, such as `import-10.0.0.7-32`.
 pub(crate) fn default_claim_name(cidr: &str) -> String {
     format!("import-{}", cidr.replace('/', "-"))
 }
 
-/// The name of a pool whose row has none.
+/// The name of a pool whose row has no name, such as `net-10.0.0.0-24`.
 pub(crate) fn default_pool_name(block: Prefix) -> String {
     format!("net-{}", dashed_cidr(block))
 }
@@ -91,7 +91,8 @@ pub(crate) fn dashed_cidr(block: Prefix) -> String {
     block.to_string().replace('/', "-")
 }
 
-/// Whether `held` is the name that the row had before the sheet was corrected, when its name was missing, unique or repeated.
+/// Whether an earlier import of the same row could have named its claim `held`, before the sheet was corrected. That is
+/// so if `held` is the default name for `cidr`, or equals `name` apart from an address suffix.
 pub(crate) fn is_pre_edit_name(held: &str, name: &str, cidr: &str) -> bool {
     let plain = |name: &str| match name.strip_suffix(&address_suffix(cidr)) {
         Some(plain) => plain.to_owned(),
@@ -100,7 +101,7 @@ pub(crate) fn is_pre_edit_name(held: &str, name: &str, cidr: &str) -> bool {
     held == default_claim_name(cidr) || plain(held) == plain(name)
 }
 
-/// The suffix of a name that several rows have.
+/// The suffix that makes a name unique if several rows have that name, such as `-10.0.0.7`.
 pub(crate) fn address_suffix(cidr: &str) -> String {
     format!("-{}", cidr.split('/').next().unwrap_or_default())
 }
@@ -145,13 +146,13 @@ fn sanitize_field(
     }
     match made(&text) {
         Some(made) => drop(fields.insert(field.to_owned(), made.into())),
-        // It is named by its block, as one without a name.
+        // No valid text can be derived, so drop the field. A claim without a name is then named after its block.
         None => drop(fields.remove(field)),
     }
     add_annotation(fields, written, &text);
 }
 
-/// Keeps a text as an annotation.
+/// Adds the annotation `key` to a request's fields, unless that annotation already exists.
 pub(crate) fn add_annotation(fields: &mut Map<String, Value>, key: &str, text: &str) {
     let annotations = fields.entry("annotations").or_insert_with(|| json!({}));
     if let Value::Object(annotations) = annotations {
@@ -159,7 +160,8 @@ pub(crate) fn add_annotation(fields: &mut Map<String, Value>, key: &str, text: &
     }
 }
 
-/// Whether a name is a full name, or its first labels.
+/// Whether `name` equals `full_name` or its leading DNS labels, ignoring case. For example, `db` matches
+/// `db.example.org`.
 pub(crate) fn is_same_host(name: &str, full_name: &str) -> bool {
     let parts = full_name.split_at_checked(name.len());
     parts.is_some_and(|(start, rest)| {

@@ -4,16 +4,18 @@ use super::word_list::WORD_LIST;
 use super::words::{normalize_heading, word_list_contains};
 use crate::text::address;
 
-/// Words that make an unknown column one of states. In a known one, any word but the free ones means in use.
+/// Words for "in use" that identify a column with an unknown heading as a column of states. In a known column of
+/// states, every word that does not mean "free" means "in use".
 const USED_STATUS_WORDS: &str = "used inuse active reserved allocated assigned offline online inactive dhcp aktiv belegt reserviert";
 
-/// Words in a comment that say that its address is a former one, or a server that the host only uses.
+/// Words in a comment that mark the following address as a former address, or as a server that the host only uses.
 const ADDRESS_REFERENCE_WORDS: &str = "was formerly former previously old replaces replaced moved migrated fruher ehemals vorher dns ntp syslog resolver";
 
 /// The words in dates and times.
 const DATE_WORDS: &str = "t z am pm utc gmt cet cest est edt cst cdt pst pdt uhr mon tue wed thu fri sat sun jan feb mar apr may jun jul aug sep oct nov dec january february march april june july august september october november december";
 
-/// Whether a cell is only a date or a time. Without a year of four digits, `1/1/24` may be the port of a switch.
+/// Whether a cell is only a date or a time. A date needs a four-digit year, because `1/1/24` may be the port of a
+/// switch.
 pub(crate) fn is_date_or_time(cell: &str) -> bool {
     let numbers = cell.split(|it: char| !it.is_ascii_digit());
     let numbers: Vec<&str> = numbers.filter(|it| !it.is_empty()).collect();
@@ -28,7 +30,8 @@ pub(crate) fn is_date_or_time(cell: &str) -> bool {
         && address::scan_for_addresses(cell).items.is_empty()
 }
 
-/// People also write a dash or "n/a" for nothing, spreadsheets `#N/A`, and programs `[]`.
+/// Whether a cell is empty or stands for no value. People write a dash or "n/a", spreadsheets write `#N/A`, and
+/// programs write `[]`.
 pub(crate) fn is_empty_or_placeholder(cell: &str) -> bool {
     let word = cell.trim_matches(['-', '–', '—', '#']);
     word.is_empty() || word.eq_ignore_ascii_case("n/a") || word == "[]"
@@ -38,7 +41,8 @@ pub(crate) fn is_free_status(cell: &str) -> bool {
     (4..=24).contains(&cell.len()) && word_list_contains(&WORD_LIST.free, &normalize_heading(cell))
 }
 
-/// A DHCP server found that an unknown device answers at the address. The end of such a lease only says when it tries again.
+/// Whether a DHCP lease's state says that the server found an unknown device at the address. The end of such a lease
+/// only says when the server tries again, not that the address is free.
 pub(crate) fn is_dhcp_conflict_status(state: &str) -> bool {
     ["abandoned", "declined"]
         .iter()
@@ -76,7 +80,8 @@ pub(crate) fn is_no(cell: &str) -> bool {
     word_list_contains("no false nein 0", &cell.to_lowercase())
 }
 
-/// AWS calls a working network or interface `available`. Its rows have such an ID.
+/// Whether a cell is the ID of an AWS VPC, subnet or network interface, such as `subnet-0a1b`. In such a row, the state
+/// `available` means "working", not "unused".
 pub(crate) fn is_aws_id(cell: &str) -> bool {
     cell.split_once('-').is_some_and(|(kind, id)| {
         word_list_contains("vpc subnet eni", &kind.to_lowercase())
@@ -93,7 +98,7 @@ pub(crate) fn is_unanswered_arp_status(cell: &str) -> bool {
             .eq_ignore_ascii_case("incomplete")
 }
 
-/// Whether a text says that a DHCP server leases its addresses, and nothing else.
+/// Whether a text says only that a DHCP server leases the addresses, as "DHCP range" does.
 pub(crate) fn says_only_dynamic(text: &str) -> bool {
     let text = text.to_lowercase().replace("dhcp", " dhcp ");
     let words = text.split(|it: char| !it.is_alphabetic());

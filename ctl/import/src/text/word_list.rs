@@ -1,25 +1,27 @@
-//! The words that both the import and the web console know in a sheet.
+//! The vocabulary for reading sheets that the import shares with the web console.
 //!
-//! The file is in the console's directory, because the console has no build step. Its `proposals` are only for the console,
-//! which asks for a confirmation of each column.
+//! The file `words.json` is in the console's directory, because the console has no build step. Its `proposals` are only
+//! for the console, which asks the user to confirm each column.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use serde::Deserialize;
 
-/// Space-separated lists of words without case, accents, spaces and marks.
+/// The shared vocabulary. Each list is a space-separated string of words in lowercase, without accents, spaces or
+/// punctuation.
 #[derive(Debug, Deserialize)]
 pub(crate) struct WordList {
-    /// Headings, by the field of `--column` that they mean.
+    /// For each field of `--column`, the headings that mean this field.
     pub(crate) headings: BTreeMap<String, String>,
     /// Headings that become labels of the same name.
     pub(crate) labels: String,
-    /// Words that say that nobody has an address.
+    /// Words that say that an address is unused.
     pub(crate) free: String,
     /// Words that say that a DHCP server leases a range.
     pub(crate) dynamic: String,
-    /// Words that may accompany those. Any other word may reverse the meaning, as in "DHCP disabled".
+    /// Words that may accompany the `dynamic` words without changing their meaning. Any other word may reverse the
+    /// meaning, as in "DHCP disabled".
     pub(crate) neutral: String,
 }
 

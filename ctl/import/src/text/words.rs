@@ -5,7 +5,7 @@ use unicode_normalization::char::is_combining_mark;
 
 use super::sanitize_names::sanitize_name;
 
-/// A heading without case, accents, spaces and marks: `IP Address *` is `ipaddress`.
+/// Converts a heading to lowercase, and removes accents, spaces and punctuation: `IP Address *` becomes `ipaddress`.
 pub(crate) fn normalize_heading(heading: &str) -> String {
     let characters = heading
         .nfkd()
@@ -18,7 +18,8 @@ pub(crate) fn word_list_contains(words: &str, word: &str) -> bool {
     words.split(' ').any(|one| one == word)
 }
 
-/// Whether a heading has one of some words, such as `dns` in `PrimaryDNS1`. A long word may be part of a compound.
+/// Whether a heading contains any of the space-separated `words`, such as `dns` in `PrimaryDNS1`. A word of more than
+/// four letters also matches inside a compound.
 pub(crate) fn heading_has_any_word(heading: &str, words: &str) -> bool {
     let letters: Vec<char> = heading.nfc().collect();
     let mut spaced = String::new();
@@ -29,7 +30,7 @@ pub(crate) fn heading_has_any_word(heading: &str, words: &str) -> bool {
         }
         spaced.push(*letter);
     }
-    // A capital may also be inside a word, as in `iLO`.
+    // Also search the heading without splitting it at capitals, because a capital may be inside a word, as in `iLO`.
     spaced.push(' ');
     spaced.extend(letters);
     let parts = spaced.split(|one: char| !one.is_alphabetic());
@@ -45,7 +46,7 @@ pub(crate) fn is_same_heading(one: &str, other: &str) -> bool {
     one == other || (!plain.is_empty() && plain == normalize_heading(other))
 }
 
-/// A heading as the key of a label.
+/// Converts a heading to a valid label key in lowercase.
 pub(crate) fn label_key(heading: &str) -> String {
     let mut key = sanitize_name(heading).unwrap_or_else(|| normalize_heading(heading));
     key.truncate(key.floor_char_boundary(ipam_types::name::LABEL_KEY_BYTES_MAX));

@@ -20,7 +20,7 @@ use super::formula_escape::unescape_formula;
 const RANGE_SEPARATORS: &[&str] = &[
     "->", "-", "–", "—", "−", "...", "..", "…", "~", "→", "to ", "through ", "bis ", "à ",
 ];
-/// The placeholder for an address in the remaining text of a cell.
+/// The character that replaces each parsed address in a cell, so that the remaining text can be checked.
 const ADDRESS_PLACEHOLDER: char = '\u{1}';
 
 /// The addresses from `first` to `last`, both included and of one family.
@@ -35,13 +35,13 @@ impl AddressSpan {
         Prefix::single(address).into()
     }
 
-    /// The fewest blocks that cover it exactly.
+    /// Returns the fewest blocks that cover the span exactly.
     pub(crate) fn blocks(self) -> Vec<Prefix> {
         let [low, high] = [self.first, self.last].map(address_number);
         blocks_of(Family::of(self.first), low, high)
     }
 
-    /// The smallest block that contains it.
+    /// Returns the smallest block that contains the whole span.
     pub(crate) fn smallest_enclosing_block(self) -> Prefix {
         let differing = address_number(self.first) ^ address_number(self.last);
         let host_bits = u8::try_from(differing.bit_width()).unwrap_or(u8::MAX);
@@ -49,7 +49,7 @@ impl AddressSpan {
         Prefix::around(self.first, length).unwrap_or(Prefix::single(self.first))
     }
 
-    /// Its parts that are in none of the holes.
+    /// Returns the parts of the span that remain after the `holes` are removed.
     pub(crate) fn without(self, holes: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let range = |Self { first, last }| Range { first, last };
         range(self)
@@ -118,14 +118,14 @@ impl AddressItem {
 #[derive(Debug, Default)]
 pub(crate) struct AddressScan {
     pub(crate) items: Vec<AddressItem>,
-    /// There are words besides the addresses, outside of parentheses.
+    /// Whether the text has words besides the addresses, outside of parentheses.
     has_words: bool,
-    /// Why the items may not be all that the text means.
+    /// Why the text is malformed, or may mean more addresses than `items` has. `None` if it is unambiguous.
     fault: Option<String>,
 }
 
 impl AddressScan {
-    /// Whether the items are all that the text can mean.
+    /// Whether the text is well-formed, and can mean no addresses other than `items`.
     pub(crate) fn is_unambiguous(&self) -> bool {
         self.fault.is_none()
     }
@@ -136,8 +136,8 @@ impl AddressScan {
     }
 }
 
-/// Reads a cell of an address column; no items if it holds something else, such as "DHCP". `mask` is the length or mask from
-/// another column.
+/// Parses a cell of an address column. The result is empty if the cell holds something else, such as "DHCP". `mask` is
+/// the prefix length or netmask from another column.
 ///
 /// # Errors
 /// The cell is a malformed address, or may mean more addresses than were parsed.
@@ -246,7 +246,8 @@ pub(crate) fn scan_for_addresses(text: &str) -> AddressScan {
     }
     if !scan.items.is_empty() {
         rest.push_str(&text[copied..]);
-        // `10.0.0.1O`, `10.0.0.2x`, `10.0.0.200+` and `10.0.0.20 (+21)` mean other addresses, or more.
+        // Treat a suffix as a fault. `10.0.0.1O`, `10.0.0.2x`, `10.0.0.200+` and `10.0.0.20 (+21)` mean other or more
+        // addresses than were parsed.
         let mut suffixes = rest.split(ADDRESS_PLACEHOLDER).skip(1);
         let has_suffix = suffixes
             .any(|after| after.starts_with(|one: char| one.is_ascii_alphabetic()))
@@ -261,8 +262,9 @@ pub(crate) fn scan_for_addresses(text: &str) -> AddressScan {
     scan
 }
 
-/// The prefix length in a name that an import has generated, and the end of that length. `net-10.0.0.0-24` names a /24, and not
-/// the range up to 10.0.0.24. `at` is the place of the address `first` in the text.
+/// Recognizes a name that an import has generated, such as `net-10.0.0.0-24`, which names a /24 and not the range up to
+/// 10.0.0.24. Returns the prefix length and the byte offset after it. `at` is the position of the address `first` in
+/// the text.
 pub(crate) fn length_in_generated_name(
     text: &str,
     at: std::ops::Range<usize>,
@@ -279,7 +281,8 @@ pub(crate) fn length_in_generated_name(
         .then(|| (block.length(), at.end + 1 + digits.len()))
 }
 
-/// Whether `A to B` after this text is an old and a new address, and no range.
+/// Whether `before` ends in "moved from" or "migrated from". A following `A to B` is then an old and a new address, not
+/// a range.
 pub(crate) fn announces_move(before: &str) -> bool {
     let mut words = before.trim_end().rsplit(|it: char| !it.is_alphanumeric());
     let mut is_next = |all: &[&str]| {
@@ -290,13 +293,14 @@ pub(crate) fn announces_move(before: &str) -> bool {
     is_next(&["from"]) && is_next(&["moved", "migrated"])
 }
 
-/// The two meanings of `/21` after `10.0.0.20`: a subnet, or the next address. `None` if the number is not a usual prefix length.
+/// Returns both meanings of a shorthand such as `10.0.0.20/21` for its first `address`: the /21 subnet, and the next
+/// address 10.0.0.21. Returns `None` if the next address's last octet is not a usual prefix length.
 pub(crate) fn subnet_and_pair_readings(address: Address) -> Option<(Prefix, Address)> {
     let (next, octet) = next_ipv4_with_last_octet(address).filter(|(_, octet)| *octet >= 8)?;
     Some((Prefix::around(address, octet)?, next))
 }
 
-/// Whether `text` has this address followed by a slash and the last octet of the next one.
+/// Whether `text` has `address` followed by a slash and the last octet of the next address, as in `10.0.0.20/21`.
 pub(crate) fn has_pair_shorthand(text: &str, address: Address) -> bool {
     next_ipv4_with_last_octet(address).is_some_and(|(_, octet)| {
         let (text, pair) = (text.replace(' ', ""), format!("{address}/{octet}"));
@@ -315,7 +319,8 @@ fn next_ipv4_with_last_octet(address: Address) -> Option<(Address, u8)> {
     Some(([a, b, c, octet].into(), octet))
 }
 
-/// The second address of a pair whose `/51` or `/3` cannot be a prefix length, and the bytes that it takes in `after`.
+/// Parses the second address of a pair such as `10.0.0.50/51` or `10.0.0.2/3`, whose number cannot be a prefix length.
+/// Returns the address and the number of bytes that it takes in `after`.
 fn parse_pair_second_address(after: &str, first: Address) -> Option<(Address, usize)> {
     let (next, octet) =
         next_ipv4_with_last_octet(first).filter(|_| after.trim_start().starts_with('/'))?;
@@ -336,7 +341,8 @@ pub(crate) fn is_mistyped_nearby_address(text: &str, near: Address) -> bool {
         && scan_for_addresses(text).items.is_empty()
 }
 
-/// The blocks of `10.0.0.80-10.0.0.95`, also written `10.0.0.80-95`; `None` if the text is not a range.
+/// Converts a range such as `10.0.0.80-10.0.0.95` or `10.0.0.80-95` into the blocks that cover it. Returns `None` if
+/// the text is not a range.
 pub(crate) fn parse_range_to_prefixes(text: &str) -> Option<Result<Vec<Prefix>, String>> {
     let (first, end) = parse_address_at(text, 0)?;
     parse_range_end_at(
@@ -349,13 +355,14 @@ pub(crate) fn parse_range_to_prefixes(text: &str) -> Option<Result<Vec<Prefix>, 
     Some(parse_address_cell(text, "").map(blocks))
 }
 
-/// `24`, `/24` or `255.255.255.0`, possibly with a note after it.
+/// Parses a prefix length that is written as `24`, `/24` or `255.255.255.0`, possibly with a note after it.
 pub(crate) fn parse_length_or_netmask(mask: &str) -> Option<u8> {
     let mask = mask.trim_start_matches(['/', ' ']);
     let mask = mask.split([' ', '/', '(']).next()?;
     match parse_ipv4_at(mask, 0) {
         Some((mask, _)) => length_of_mask(mask),
-        // A spreadsheet took the dots of `255.255.255.248` for separators of thousands.
+        // Accept a netmask without dots. A spreadsheet may have taken the dots of `255.255.255.248` for thousands
+        // separators.
         None if mask.len() == 12 && mask.starts_with("255") => {
             let octet = |at: usize| mask.get(at..at + 3)?.parse::<u8>().ok();
             length_of_mask([octet(0)?, octet(3)?, octet(6)?, octet(9)?].into())
@@ -364,7 +371,7 @@ pub(crate) fn parse_length_or_netmask(mask: &str) -> Option<u8> {
     }
 }
 
-/// Six pairs of hexadecimal digits, or three groups of four.
+/// Whether a text is a MAC address: six pairs of hexadecimal digits, or three groups of four.
 pub(crate) fn is_mac(text: &str) -> bool {
     let has_groups = |signs: &[char], count, width| {
         let is_group = |group: &str| {
@@ -375,7 +382,7 @@ pub(crate) fn is_mac(text: &str) -> bool {
     has_groups(&[':', '-'], 6, 2) || has_groups(&['.', '-'], 3, 4)
 }
 
-/// RFC 1918, RFC 6598 or RFC 4193.
+/// Whether an address is in a private or shared range (RFC 1918, RFC 6598 or RFC 4193).
 pub(crate) fn is_private_address(address: Address) -> bool {
     match address {
         Address::V4(v4) => v4.is_private() || matches!(v4.octets(), [100, 64..=127, ..]),
@@ -383,7 +390,7 @@ pub(crate) fn is_private_address(address: Address) -> bool {
     }
 }
 
-/// Loopback, multicast and the like, which every hosts file lists.
+/// Whether an address is loopback, multicast or of a similar special kind. Every hosts file lists such addresses.
 pub(crate) fn is_special_use_address(address: Address) -> bool {
     match address {
         Address::V4(v4) => matches!(v4.octets(), [0 | 127 | 224.., ..]),
@@ -391,9 +398,10 @@ pub(crate) fn is_special_use_address(address: Address) -> bool {
     }
 }
 
-/// A text without an address that was probably meant as one, or that a spreadsheet turned into a number.
+/// Whether a text in which no address was found was probably meant as an address, or is an address that a spreadsheet
+/// turned into a number.
 pub(crate) fn is_malformed_address(text: &str) -> bool {
-    // Full-width digits count too.
+    // Use `is_numeric`, so that full-width digits count too.
     let has_digits = text.contains(char::is_numeric);
     let is_dotted = |three: &[u8]| matches!(three, [b'0'..=b'9', b'.', b'0'..=b'9']);
     let is_number = |one: char| !one.is_alphabetic() || one == 'E';
@@ -407,7 +415,7 @@ fn not_an_address_message(text: &str) -> String {
     format!("{text:?} is not an address, a network or a range FIRST-LAST")
 }
 
-/// The address that begins at a byte, and where it ends.
+/// Parses the address that begins at the byte offset `at`. Returns the address and the offset after it.
 fn parse_address_at(text: &str, at: usize) -> Option<(Address, usize)> {
     let byte = *text.as_bytes().get(at)?;
     if !byte.is_ascii_hexdigit() && byte != b':' {
@@ -417,7 +425,9 @@ fn parse_address_at(text: &str, at: usize) -> Option<(Address, usize)> {
     v6.or_else(|| parse_ipv4_at(text, at).map(|(address, end)| (address.into(), end)))
 }
 
-/// Octets may be padded with zeros or spaces, so that a spreadsheet sorts them. A bracket may open a range: `10.0.0.[10-15]`.
+/// Parses the IPv4 address at the byte offset `at`, and returns it with the offset after it. Octets may be padded with
+/// zeros or spaces, as people do to make a spreadsheet sort them. A bracket may precede the last octet, as in
+/// `10.0.0.[10-15]`.
 fn parse_ipv4_at(text: &str, at: usize) -> Option<(Ipv4Addr, usize)> {
     let bytes = text.as_bytes();
     if matches!(bytes[..at], [.., b'0'..=b'9'] | [.., b'0'..=b'9', b'.']) {
@@ -446,7 +456,8 @@ fn parse_ipv6_at(text: &str, at: usize) -> Option<(Ipv6Addr, usize)> {
         return None;
     }
     let is_part = |byte: &&u8| byte.is_ascii_hexdigit() || matches!(byte, b':' | b'.');
-    // No address is longer, and each byte of a long text may be tried.
+    // Look at no more than 48 bytes. No address is longer, and this function may be called at every byte of a long
+    // text.
     let end = at + bytes[at..].iter().take(48).take_while(is_part).count();
     let run = text.get(at..end)?;
     let run = run.split("..").next()?.trim_end_matches('.');
@@ -455,7 +466,7 @@ fn parse_ipv6_at(text: &str, at: usize) -> Option<(Ipv6Addr, usize)> {
         _ => run,
     };
     let next = bytes.get(at + run.len());
-    // Eight pairs are a hardware address, and `::` alone is punctuation.
+    // Rule out lookalikes: eight pairs of digits are a hardware address, and `::` alone is punctuation.
     let is_other = next.is_some_and(u8::is_ascii_alphanumeric)
         || run.split(':').all(|group| group.len() == 2)
         || (run == "::" && next != Some(&b'/'));
@@ -466,13 +477,14 @@ fn parse_ipv6_at(text: &str, at: usize) -> Option<(Ipv6Addr, usize)> {
     Some((address, at + run.len()))
 }
 
-/// Whether an address is only the rest of one whose prefix is left open, as in `$SITE:70::1` or `2001:db8:xxxx:70::`.
+/// Whether an IPv6 address is only the tail of an address whose prefix is a placeholder, as in `$SITE:70::1` or
+/// `2001:db8:xxxx:70::`.
 pub(crate) fn follows_placeholder(before: &str, address: Ipv6Addr) -> bool {
     let Some(before) = before.strip_suffix([':', '}']) else {
         return false;
     };
     let word = before.trim_end_matches(|it: char| it.is_ascii_alphanumeric() || it == '_');
-    // No unicast address begins lower.
+    // No real unicast address begins below `2000::`, so a lower address must be such a tail.
     address.segments()[0] < 0x2000
         || word.ends_with(['$', '{', '}', '>', '%'])
         || before[word.len()..].to_ascii_lowercase().contains("xx")
@@ -485,7 +497,8 @@ fn parse_u8_at(text: &str, at: usize) -> Option<(u8, usize)> {
     Some((number.parse().ok()?, end))
 }
 
-/// The length or mask that follows an address, and where the two end.
+/// Parses the prefix length or netmask that follows an address at the byte offset `at`. Returns the length, if there is
+/// any, and the offset after it.
 fn parse_prefix_length_at(text: &str, at: usize) -> (Option<u8>, usize) {
     let after = text[at..].trim_start_matches([' ', '\u{a0}', '/', '(']);
     let begin = text.len() - after.len();
@@ -502,7 +515,8 @@ fn length_of_mask(mask: Ipv4Addr) -> Option<u8> {
     (mask.to_bits().count_ones() == length).then(|| u8::try_from(length).ok())?
 }
 
-/// The last address, if `first` begins a range.
+/// Parses a range separator and the range's last address, which follow the address `first` at the byte offset `at`.
+/// Returns that last address and the offset after it.
 fn parse_range_end_at(text: &str, at: usize, first: AddressItem) -> Option<(Address, usize)> {
     let rest = text[at..].trim_start();
     let rest = RANGE_SEPARATORS
@@ -536,7 +550,8 @@ fn without_parentheses(text: &str) -> String {
     outside.collect()
 }
 
-/// Numbers beside an address (`10.0.0.5, 6`) may be more addresses, and an unknown word between two may make them a range.
+/// Whether the text around a cell's addresses may stand for more addresses. Numbers beside an address (`10.0.0.5, 6`)
+/// may be further addresses, and an unknown word between two addresses may make them a range.
 fn may_hide_more_addresses(rest: &str) -> bool {
     let is_number = |word: &str| !word.is_empty() && word.bytes().all(|one| one.is_ascii_digit());
     let parts: Vec<&str> = rest.split(ADDRESS_PLACEHOLDER).collect();
@@ -552,7 +567,7 @@ fn may_hide_more_addresses(rest: &str) -> bool {
         || !between.unwrap_or_default().iter().all(divides)
 }
 
-/// Whether any cell consists of addresses.
+/// Whether any of the cells consists only of addresses.
 pub(crate) fn has_address_cell(cells: &[impl AsRef<str>]) -> bool {
     let mut cells = cells.iter();
     cells.any(|cell| scan_for_addresses(unescape_formula(cell.as_ref())).has_only_addresses())

@@ -10,20 +10,20 @@ use ipam_types::prefix::{Address, Prefix};
 use super::{AddressSpan, parse_address_at, parse_prefix_length_at, without_parentheses};
 use crate::text::words::{heading_has_any_word, word_list_contains};
 
-/// Words that put a range between two numbers, as in `100 to 199` or `start 100, end 199`.
+/// Words that make two numbers the ends of a range, as in `100 to 199` or `start 100, end 199`.
 const RANGE_WORDS: &str = "to until till through thru end last stop max bis ende à hasta tot";
-/// Characters that put a range between two numbers, if no word stands beside them.
+/// Characters that make two numbers the ends of a range, if there is no word between the numbers.
 const RANGE_SIGNS: &str = "-‐‑‒–—―−~〜～→>…÷";
 const LIST_SIGNS: [char; 6] = [',', ';', '\n', '\r', '|', '&'];
 const LIST_WORDS: &str = "and or und oder";
-/// Words after which, or units before which, a number is not part of an address.
+/// Words after which a number is not part of an address, as in `VLAN 20`. `UNITS` has the words before which it is not.
 const QUANTITY_WORDS: &str = "vlan vlans vid port ports rack room floor option lease ttl";
 const UNITS: &str = "h hours min minutes d days %";
 
 /// A number in a cell that may stand for an address.
 #[derive(Debug, Clone, Copy)]
 struct Candidate {
-    /// The bytes of the cell that it takes.
+    /// The byte offset in the cell at which the number starts. `end` is the offset after it.
     start: usize,
     end: usize,
     /// The address, completed from the previous address of the cell if the number is only its last part.
@@ -35,11 +35,12 @@ struct Candidate {
 enum Form {
     /// A whole address, or its last parts after a dot or `::`.
     Address,
-    /// A network with its length, or a /32. It is complete in itself, unless a range sign follows or precedes it.
+    /// A network with its prefix length, or a /32. It is the end of a range only if a range sign follows or precedes
+    /// it.
     Block,
-    /// A plain number, which is often something else.
+    /// A plain number, which may be a last octet but is often something else.
     Number,
-    /// A number that no octet can be. Next to an address, it is a mistyped end.
+    /// A number that is too large for an octet. Next to an address, it is the mistyped end of a range.
     TooLarge,
 }
 
@@ -57,7 +58,7 @@ pub(crate) fn possible_ranges(text: &str, near: Address, expects_range: bool) ->
             last: one.max(other),
         })
     };
-    // Explicit ranges take their ends first, so that `5, 10-19` is not read as a range from 5 to 10.
+    // Pair the ends of explicit ranges first, so that `5, 10-19` is not read as a range from 5 to 10.
     let (mut ranges, mut is_taken) = (Vec::new(), vec![false; ends.len()]);
     let pairs = 0..ends.len().saturating_sub(1);
     for at in pairs.clone() {
@@ -75,7 +76,7 @@ pub(crate) fn possible_ranges(text: &str, near: Address, expects_range: bool) ->
             || matches!(gap.trim(), "" | "/" | "+")
             || words(&gap).any(|it| word_list_contains(LIST_WORDS, it));
         let has_other_words = words(&gap).any(|it| !word_list_contains(LIST_WORDS, it));
-        // One unknown word or sign may be "to" in another language.
+        // Allow a single unknown word or sign between the ends, because it may mean "to" in another language.
         let may_link = if expects_range {
             !(is_list && has_other_words)
         } else {
@@ -88,7 +89,7 @@ pub(crate) fn possible_ranges(text: &str, near: Address, expects_range: bool) ->
             }
             _ => false,
         };
-        // A number in a remark, as in `10.0.0.1 (router 2)`, ends no range.
+        // A number in a parenthesized remark, as in `10.0.0.1 (router 2)`, is not the end of a range.
         let is_remark = ends[at + 1].form == Form::Number
             && opens_remark(&text[ends[at].end..ends[at + 1].start]);
         ranges.extend(span(at).filter(|_| may_link && are_ends && !is_remark));
@@ -96,7 +97,8 @@ pub(crate) fn possible_ranges(text: &str, near: Address, expects_range: bool) ->
     ranges
 }
 
-/// Whether the text between two numbers makes them a range. After a list sign, only a word such as "end" does.
+/// Whether the text between two numbers makes them a range. After a list separator such as a comma, only a word such as
+/// "end" does.
 fn says_range(gap: &str) -> bool {
     let last_item = gap.rsplit(LIST_SIGNS).next().unwrap_or_default();
     let has_sign = gap.contains(|it| RANGE_SIGNS.contains(it)) || gap.contains("..");
@@ -189,7 +191,8 @@ fn number_at(text: &str, start: usize, near: Address) -> Option<Candidate> {
     };
     let has_dot =
         digits.contains('.') || (text[..start].ends_with('.') && !text[..start].ends_with(".."));
-    // The `x.x.x.` of `x.x.x.100` belongs to the number, but the dots of `5...100` do not.
+    // Include a prefix such as the `x.x.x.` of `x.x.x.100` in the number, but not the dots of `5...100`, which are a
+    // range sign.
     let before = text[..start]
         .trim_end_matches(['x', 'X', '*', '#', '.'])
         .len();
@@ -200,7 +203,8 @@ fn number_at(text: &str, start: usize, near: Address) -> Option<Candidate> {
             before
         },
         end: start + digits.len(),
-        // The range of a mistyped end may reach to the end of the network.
+        // For a number that is too large, use the last address of the /24 or /112, because the mistyped range may reach
+        // that far.
         address: address.or_else(|| {
             Some(Prefix::around(near, if near.is_ipv4() { 24 } else { 112 })?.last())
         })?,

@@ -6,7 +6,8 @@ use ipam_types::prefix::{Address, Prefix};
 
 use super::{parse_u8_at, scan_for_addresses};
 
-/// Completes a cell that is only `1`, `.1` or `100-199` from an IPv4 network that has only one such address.
+/// Completes a cell that is only a last octet (`1`, `.1` or `100-199`) from `network`. The text stays unchanged unless
+/// the network is IPv4 and a /24 or smaller.
 pub(crate) fn complete_partial_address(text: &str, network: Option<Prefix>) -> Cow<'_, str> {
     let is_short = is_last_octet_shorthand(text) || text.parse::<u8>().is_ok_and(|octet| octet > 0);
     match network
@@ -52,7 +53,7 @@ pub(crate) fn expand_octet_shorthand(text: &str, near: Option<Address>) -> Cow<'
     whole
 }
 
-/// Writes out the further addresses of a list such as `10.0.0.2 / .3`.
+/// Completes the last octets in a list such as `10.0.0.2 / .3` from the list's first address.
 pub(crate) fn expand_listed_octets(text: &str) -> Cow<'_, str> {
     let is_list = ["/.", "/ .", ",.", ", ."]
         .iter()
@@ -61,7 +62,8 @@ pub(crate) fn expand_listed_octets(text: &str) -> Cow<'_, str> {
     expand_octet_shorthand(text, first.flatten().map(|it| it.span().first))
 }
 
-/// Whether a text is only the last octet of an address or of a range. A bare number is not.
+/// Whether a text is only the last octet of an address (`.81`) or of a range (`100-199`). A bare number such as `81`
+/// does not count.
 pub(crate) fn is_last_octet_shorthand(text: &str) -> bool {
     let is_octet = |end: &str| end.trim().trim_start_matches('.').parse::<u8>().is_ok();
     match text.split_once(['-', '–']) {

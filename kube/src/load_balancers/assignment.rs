@@ -35,42 +35,46 @@ pub(super) struct Assigner {
     writes: BTreeMap<ServiceId, Write>,
 }
 
-/// What a round has done.
+/// The result of one round of assigning addresses to Services.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     pub(super) refusals: BTreeMap<ServiceId, Refusal>,
-    /// Claims were requested, so the list of claims is outdated.
+    /// Whether the round sent claim requests, which makes the cached list of claims outdated.
     pub(super) has_claimed: bool,
-    /// Another round would get further, even if nothing changes.
+    /// Whether another round would make progress even if nothing changes, and so should start immediately.
     pub(super) has_more_work: bool,
-    /// A Service has changed since it was read, so it may have addresses that are not recorded.
+    /// Whether a patch failed because its Service had changed since it was read. That Service may have addresses that
+    /// ipamd has not recorded.
     pub(super) is_outdated: bool,
 }
 
-/// The last patch of a Service.
+/// The last status patch that the controller sent for a Service.
 #[derive(Debug)]
 struct Write {
     version: String,
     spec: Spec,
     status: ServiceStatus,
     at: Instant,
-    /// How long to wait before it is repeated. Another allocator may undo each one.
+    /// How long to wait before the same patch is sent again. The pause doubles with each repetition, because another
+    /// allocator may undo every patch.
     pause: Duration,
-    /// Of the API server.
+    /// Why the API server refused the patch. `None` if the patch succeeded.
     refusal: Option<Refusal>,
 }
 
-/// The work of a round.
+/// What a round has to do: the Services that need new claims, and the statuses to write.
 #[derive(Default)]
 pub(super) struct Plan<'a> {
     pub(super) claims: Vec<(&'a Service, Vec<Source>)>,
     pub(super) statuses: Vec<(&'a Service, ServiceStatus)>,
-    /// A Service waits for another member of its group.
+    /// Whether a Service was put off to a later round, because another Service of its sharing group changes in this
+    /// round.
     has_deferred: bool,
 }
 
 impl Assigner {
-    /// `conflicts` concern the addresses that Services have.
+    /// Claims the addresses that Services need, and writes their statuses. `conflicts` has the problems with the
+    /// addresses that Services already have, which their statuses also show.
     pub(super) async fn run(
         &mut self,
         ipamd: ClusterClient<'_>,
@@ -137,13 +141,15 @@ impl Assigner {
                 })
         });
         let mut services: Vec<&Service> = view.services.values().collect();
-        // Versions are decimal numbers.
+        // Sort by `resourceVersion`, so that all replicas decide in the same order. Versions are decimal numbers, so
+        // compare their lengths first.
         services.sort_by_key(|it| (it.version.len(), &it.version));
         let (mut plan, mut changing, mut requests) =
             (Plan::default(), BTreeSet::new(), BTreeSet::new());
         for service in services {
             if !view.settings.serves(service) {
-                // A change of the type has left the conditions.
+                // Clear the status of a Service that is no longer of type `LoadBalancer`, because the change of type
+                // leaves this controller's conditions behind.
                 let unset = (!service.spec.is_load_balancer).then(ServiceStatus::default);
                 plan.statuses.extend(unset.map(|it| (service, it)));
                 continue;
@@ -167,7 +173,8 @@ impl Assigner {
             if kept.is_none() || service.holder != service.requested_holder {
                 let is_deferred = holders.clone().any(|it| changing.contains(it));
                 let is_paused = self.must_wait(service, None);
-                // A Service that cannot be patched must not hold up its group.
+                // Make the rest of the sharing group wait for this Service, unless its patch was refused or undone. A
+                // Service that cannot be patched must not hold up its group.
                 if !is_paused || self.writes[&service.id].is_pending(service) {
                     changing.extend(holders);
                 }
@@ -201,7 +208,7 @@ impl Assigner {
         write.is_some_and(|it| it.at.elapsed() < it.pause && it.would_repeat(service, status))
     }
 
-    /// Returns whether a Service had changed.
+    /// Patches the Services' statuses. Returns whether any patch failed because its Service had changed or was gone.
     async fn write(
         &mut self,
         kubernetes: &KubernetesClient,
@@ -257,7 +264,7 @@ impl Assigner {
 }
 
 impl Write {
-    /// Whether the watch has yet to show it.
+    /// Whether the patch has succeeded, but the watch still shows the Service's previous version.
     fn is_pending(&self, service: &Service) -> bool {
         self.version == service.version && self.refusal.is_none()
     }
@@ -269,7 +276,8 @@ impl Write {
     }
 }
 
-/// Tries the Service's choices in turn, and returns all its addresses. `preferred` is the first choice without returning addresses.
+/// Claims the Service's addresses, and returns all of them. Tries its released addresses first, then the sources in
+/// `preferred`, and then further pools if a pool is full.
 async fn claim_addresses(
     ipamd: ClusterClient<'_>,
     decider: &Decider<'_>,
@@ -287,7 +295,8 @@ async fn claim_addresses(
     let returning = decider.choices(service, &addresses).into_iter().flatten();
     for sources in returning.filter(is_returning).collect::<Vec<_>>() {
         let result = claim_sources(ipamd, decider, service, &sources, &released).await?;
-        // A former address may have been excluded since, or the pool of the other family may be full.
+        // Try the next choice if the former address is unavailable, as when it has been excluded since, or if the pool
+        // of the other address family is full.
         if !is_refused_with(&result, &[Reason::AddressInUse, Reason::PoolExhausted]) {
             return Ok(result);
         }
@@ -347,8 +356,9 @@ async fn claim_sources(
     }))
 }
 
-/// Checks an address that ipamd has chosen. Since the round began, a conflict may have ended, ipamd may have been restored, or
-/// two pools may have been merged.
+/// Checks that no other Service uses an address that ipamd has chosen, and that the Service's namespace may use it. The
+/// check is needed because, since the round began, a conflict may have ended, ipamd may have been restored, or two
+/// pools may have been merged.
 fn check_offer(
     decider: &Decider<'_>,
     service: &Service,
@@ -365,7 +375,9 @@ fn check_offer(
     Ok(address)
 }
 
-/// ipamd would return the block of the claim's name, and only from the pool that the claim names.
+/// Lists the holder's released addresses that ipamd still keeps, so that the controller can ask for them explicitly.
+/// Left to itself, ipamd would return the address that goes with the claim's name, and only from the pool that the
+/// claim names.
 async fn list_released(ipamd: ClusterClient<'_>, holder: &Holder) -> Result<Vec<Allocation>> {
     let filter = Filter::new()
         .by("owner", ipamd.cluster.owner(&holder.0))
@@ -404,7 +416,8 @@ fn source_request(
         }
         Source::New { family, pool } => (*family, pool.as_str().into(), None, None),
     };
-    // A pool with `returnByName` needs the former name.
+    // Reuse the released claim's name if it is free, because a pool with `returnByName` returns an address only to that
+    // name.
     let former_name = former_name
         .map(ToString::to_string)
         .filter(|it| !claims.has_name(it));

@@ -29,27 +29,27 @@ pub(super) const IRREGULARITIES: [&str; 4] = [
     NAMESPACE_NOT_ALLOWED,
 ];
 
-/// What the flags say about a round.
+/// The load balancer controller's settings, from its command-line flags.
 #[derive(Debug, Default)]
 pub(super) struct Settings {
     pub(super) pools: Vec<Name>,
     pub(super) policy: Policy,
     pub(super) class: Option<String>,
-    /// With a leading dot.
+    /// The domain in which Services may ask for DNS names, with a leading dot. `None` without `--dns-suffix`.
     pub(super) dns_suffix: Option<String>,
     pub(super) is_record_only: bool,
-    /// How long an address must stay unused.
+    /// How long an address must stay unused before the controller releases it.
     pub(super) grace: Duration,
 }
 
-/// One view of the Services, with its indexes.
+/// A snapshot of the Services, indexed by address and by holder, for comparing them with the claims and pools.
 pub(super) struct Comparison<'a> {
     pub(super) settings: &'a Settings,
     pub(super) cluster: &'a Cluster,
     pub(super) pools: &'a ServicePools,
     pub(super) services: &'a BTreeMap<String, Service>,
     users: BTreeMap<IpAddr, Vec<&'a Service>>,
-    /// The served Services that have or request each holder.
+    /// For each holder, the load balancer Services of this controller's class that have or request that holder.
     members: BTreeMap<&'a Holder, Vec<&'a Service>>,
 }
 
@@ -132,7 +132,8 @@ impl<'a> Comparison<'a> {
         self.members.get(holder).map_or(&[], Vec::as_slice)
     }
 
-    /// For whom an address in use must be held. Its claim keeps its holder for as long as that one uses it.
+    /// Returns the holder (a Service or a sharing group) that should own the claim of an address, or `None` if no
+    /// Service uses the address. The claim's current holder is preferred for as long as it uses the address.
     pub(super) fn rightful_holder(&self, claims: &Claims, address: IpAddr) -> Option<&'a Holder> {
         let current = claims.by_address.get(&address).map(|claim| &claim.holder);
         let rank = |user: &&&Service| {
@@ -152,7 +153,8 @@ impl<'a> Comparison<'a> {
             .filter(|claim| self.users(claim.address).is_empty())
     }
 
-    /// Whether the holder of an unused claim has moved to other addresses, so that no pending patch can have this one.
+    /// Whether the holder of an unused claim has finished moving to other addresses. No pending status patch can then
+    /// contain the claim's address, so the claim can be released immediately.
     pub(super) fn is_superseded(&self, claim: &ServiceClaim) -> bool {
         let is_settled = |member: &&Service| {
             let spec = &member.spec;
@@ -164,7 +166,8 @@ impl<'a> Comparison<'a> {
         !members.is_empty() && members.iter().all(is_settled)
     }
 
-    /// Why a Service's use of an address is a conflict, as far as no refusal of ipamd is needed to see it.
+    /// Returns why a Service's use of an address is a conflict, or `None` if no conflict is evident. Does not cover the
+    /// conflicts that only a refusal from ipamd reveals.
     pub(super) fn conflict(
         &self,
         claims: &Claims,
@@ -172,7 +175,8 @@ impl<'a> Comparison<'a> {
         address: IpAddr,
     ) -> Option<Refusal> {
         if self.is_outside(claims, address) {
-            // The backup may lack the growth of a pool.
+            // An address outside the pools is a conflict only if ipamd once had a claim for it. That can happen after
+            // the restore of a backup that was made before the pool grew.
             return service.had_claim_for(address).then(|| {
                 Reason::AssignmentFailed.because(format!(
                     "{address} is outside {}, and has lost its claim. Grow its pool again",
@@ -183,7 +187,8 @@ impl<'a> Comparison<'a> {
         if self.rightful_holder(claims, address) == Some(&service.holder) {
             return None;
         }
-        // Other allocators let Services with different ports share an address across namespaces, or without a key.
+        // Sharing with another holder is a conflict only if the Services have a port in common. Other allocators let
+        // Services with different ports share an address across namespaces, or without a sharing key.
         let mut others = self.other_users(service, address);
         let (other, port) =
             others.find_map(|other| Some((&other.id, service.common_port(other)?)))?;
@@ -192,7 +197,8 @@ impl<'a> Comparison<'a> {
         )))
     }
 
-    /// The warnings about an address that the Service keeps, each as the reason and message of an event.
+    /// Returns warnings about an address that the Service may keep although it is irregular, such as an address outside
+    /// the pools. Each warning is the reason and message of an event.
     pub(super) fn irregularities(
         &self,
         claims: &Claims,
@@ -246,12 +252,13 @@ impl<'a> Comparison<'a> {
         found
     }
 
-    /// Whether the address is of no concern to ipamd.
+    /// Whether the address lies outside the controller's pools and has no claim.
     fn is_outside(&self, claims: &Claims, address: IpAddr) -> bool {
         self.pools.containing(address).is_none() && !claims.by_address.contains_key(&address)
     }
 
-    /// Updates the controller's labels among those of a claim.
+    /// Returns a claim's `labels` with the controller's own labels brought up to date for the Services that use the
+    /// address. Other labels are kept.
     pub(super) fn labels(&self, holder: &Holder, users: &[&Service], mut labels: Labels) -> Labels {
         let namespace = holder.namespace();
         let names = users.iter().map(|Service { id, .. }| {
@@ -273,7 +280,8 @@ impl<'a> Comparison<'a> {
         labels.0.extend(Labels::from(own).0);
         remember_sharers(holder, users, &mut labels);
 
-        // A Service that merely lists the address in its `externalIPs` has no say.
+        // Only the Services of the claim's holder decide its DNS name. A Service that merely lists the address in its
+        // `externalIPs` does not.
         let holding = || {
             users
                 .iter()
@@ -299,7 +307,8 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// Adds to [`SHARED_BY_LABEL`], as far as a label has room.
+/// Adds the Services that share an address to [`SHARED_BY_LABEL`], if any of them is outside the holder's namespace.
+/// Skips the names that do not fit in a label's value.
 fn remember_sharers(holder: &Holder, users: &[&Service], labels: &mut Labels) {
     let sharers = users.iter().filter(|it| {
         it.spec.external_ips.is_empty() && it.holder.sharing_key() == holder.sharing_key()

@@ -21,9 +21,9 @@ pub(super) enum Source {
         address: IpAddr,
         pool: String,
     },
-    /// The Service's holder has released the address, whose grace period has not ended.
+    /// The Service's holder has released the address, and can get it back because its grace period has not ended.
     Returned(IpAddr),
-    /// Any address of the pool.
+    /// ipamd chooses a free address of the pool.
     New {
         family: Family,
         pool: String,
@@ -33,7 +33,7 @@ pub(super) enum Source {
 pub(super) struct Decider<'a> {
     pub(super) view: &'a Comparison<'a>,
     pub(super) claims: &'a Claims,
-    /// The claims that no Service uses.
+    /// The claims whose addresses no Service uses, by holder.
     spare: BTreeMap<&'a Holder, Vec<&'a ServiceClaim>>,
 }
 
@@ -53,7 +53,7 @@ impl Source {
         }
     }
 
-    /// Returns `None` if ipamd chooses the address.
+    /// Returns the source's address, or `None` if ipamd has yet to choose it.
     pub(super) fn address(&self) -> Option<IpAddr> {
         match self {
             Self::Kept(address)
@@ -96,15 +96,17 @@ impl<'a> Decider<'a> {
         }
     }
 
-    /// The sources of all addresses of the Service, unless a pool is full or an address returns from its grace period.
-    /// After a refusal, the Service keeps what it has.
+    /// Returns the preferred source for each of the Service's addresses. The assignment deviates from these only if a
+    /// pool is full, or if the Service gets back an address that is in its grace period. After a refusal, the Service
+    /// keeps the addresses that it has.
     pub(super) fn decide(&self, service: &Service) -> Result<Vec<Source>, Refusal> {
         let sources = self.choices(service, &[])?.swap_remove(0);
         self.check_usable(&sources)?;
         Ok(sources)
     }
 
-    /// The ways to give the Service all its addresses: at least one, and the preferred one first. The next is for when a pool is full.
+    /// Returns the alternative ways to give the Service all its addresses, each as a list of sources. There is at least
+    /// one. The first is preferred, and each further one is tried if a pool is full.
     ///
     /// `released` has the holder's addresses that are in their grace period, the most recent first.
     pub(super) fn choices(
@@ -130,7 +132,8 @@ impl<'a> Decider<'a> {
         let mut choices = choices?;
         for sources in &mut choices {
             if is_all_kept(sources) {
-                // Another allocator may have chosen another order.
+                // No address changes, so keep the order of the Service's status. Another allocator may have chosen an
+                // order other than that of `ipFamilies`.
                 let addresses = &service.addresses;
                 sources.sort_by_key(|source| {
                     addresses.iter().position(|it| Some(*it) == source.kept())
@@ -143,8 +146,9 @@ impl<'a> Decider<'a> {
         Ok(choices)
     }
 
-    /// Checks the pools from which ipamd would choose an address. A closed or missing pool does not overflow into the next one,
-    /// because it may hold the Service's former address.
+    /// Refuses the sources if ipamd would choose an address from a pool that is closed, missing or otherwise unusable.
+    /// The controller does not move on to the next pool then, because the unusable pool may have the Service's former
+    /// address.
     pub(super) fn check_usable(&self, sources: &[Source]) -> Result<(), Refusal> {
         for source in sources {
             if let Source::New { pool, .. } = source {
@@ -163,7 +167,8 @@ impl<'a> Decider<'a> {
         let stays_incomplete = service.stays_incomplete();
         let flaw = addresses.iter().find_map(|it| self.flaw(service, *it));
         let incomplete_under = service.incomplete_under().filter(|_| stays_incomplete);
-        // Only a change of the holder leaves a group behind.
+        // Record the sharing group that the Service has left, for as long as a member of that group shares one of its
+        // addresses. The Service leaves a group only when its holder changes.
         let left = Some(&service.holder).filter(|it| **it != service.requested_holder);
         let former_holder = left.or(service.former_holder()).filter(|former| {
             let mut others = addresses
@@ -196,7 +201,7 @@ impl<'a> Decider<'a> {
         }
     }
 
-    /// The addresses that the Service has, and that ipamd has never held for it.
+    /// Returns those of `addresses` that the Service already has, but for which ipamd has never had a claim.
     fn unheld(&self, service: &Service, addresses: &[IpAddr]) -> Vec<IpAddr> {
         let is_unheld = |it: &IpAddr| {
             service.addresses.contains(it)
@@ -206,7 +211,8 @@ impl<'a> Decider<'a> {
         addresses.iter().copied().filter(is_unheld).collect()
     }
 
-    /// What is wrong with an address that the Service keeps nevertheless.
+    /// Returns what is wrong with an address that the Service keeps nevertheless: it does not match the request, or it
+    /// breaks the rules for sharing. `None` if nothing is wrong.
     fn flaw(&self, service: &Service, address: IpAddr) -> Option<Refusal> {
         if self
             .wishes(service)
@@ -278,10 +284,11 @@ impl<'a> Decider<'a> {
             })
     }
 
-    /// Whether a change of its sharing key takes the Service away from its address.
+    /// Whether a change of its sharing key forces the Service to give up this address.
     ///
-    /// If all members of a group ask for one new key, they keep their address, and are patched one after another. A member that
-    /// is patched early still counts for its former group, because the others may change their keys again before their turn.
+    /// If all members of a sharing group ask for the same new key, they keep their address, and are patched one after
+    /// another. A member that is patched early still counts for its former group, because the others may change their
+    /// keys again before their turn.
     fn must_leave(&self, service: &Service, wish: Wish<'_>, address: IpAddr) -> bool {
         let holder = &service.requested_holder;
         let others = self.view.other_users(service, address);
@@ -296,7 +303,8 @@ impl<'a> Decider<'a> {
         }) || !(group.is_empty() || group.contains(&address))
     }
 
-    /// A group has several addresses of a family if its members ask for different ones, as MetalLB allows.
+    /// Returns the addresses of the other Services in the Service's sharing group that satisfy `wish`. There can be
+    /// several if the members ask for different addresses, as MetalLB allows.
     fn group_addresses(&self, service: &Service, wish: Wish<'_>) -> Vec<IpAddr> {
         let holder = &service.requested_holder;
         let members = self
@@ -310,7 +318,8 @@ impl<'a> Decider<'a> {
             .collect()
     }
 
-    /// Adds a source for each unmet wish. The known addresses come first, because they decide the pool of the other family.
+    /// Returns the alternative ways to extend `known` by a source for each address family in `unmet`. Specific
+    /// addresses are resolved first, because their pool decides the pool of the other family.
     fn completions(
         &self,
         service: &Service,
@@ -338,7 +347,8 @@ impl<'a> Decider<'a> {
         self.pool_choices(service, &known, &new, known_pool(&known))
     }
 
-    /// The source of the address that the Service asks for, or that its group has.
+    /// Returns the source of the specific address that the Service asks for, or that its sharing group has. Returns
+    /// `None` if there is no such address.
     fn demanded_source(
         &self,
         service: &Service,
@@ -348,7 +358,8 @@ impl<'a> Decider<'a> {
             return Some(self.exact_source(service, address));
         }
         let mut shared = self.group_addresses(service, wish);
-        // If the Service has such an address and still needs one, its whole group is leaving that address.
+        // Skip the group's addresses that the Service already has. Since the Service needs a new address, its whole
+        // sharing group is leaving those.
         shared.retain(|it| !service.addresses.contains(it));
         if may_lack(service, wish) {
             shared.retain(|it| self.view.pools.containing(*it).is_some());
@@ -357,7 +368,8 @@ impl<'a> Decider<'a> {
         sources.min_by_key(Result::is_err)
     }
 
-    /// The source of an address that the holder has had before, if the Service may still have it.
+    /// Returns the source of an address that the Service's holder has had before, if the Service may still have it.
+    /// `beside` is the pool of the Service's other address family.
     fn former_source(
         &self,
         service: &Service,
@@ -392,7 +404,8 @@ impl<'a> Decider<'a> {
         }
     }
 
-    /// Extends `known` in every possible way by a pool for each wish. `beside` is the pool of the other family.
+    /// Returns every way to extend `known` by a pool for each of the `wishes`. `beside` is the pool of the Service's
+    /// other address family.
     fn pool_choices(
         &self,
         service: &Service,
@@ -469,7 +482,8 @@ impl<'a> Decider<'a> {
     }
 }
 
-/// `PreferDualStack` accepts a family without a pool. Accepting a full pool would make the result depend on timing.
+/// Whether the Service may go without an address of this family if the family has no pool, as `PreferDualStack` allows.
+/// A full pool is not treated that way, because the result would then depend on timing.
 fn may_lack(service: &Service, wish: Wish<'_>) -> bool {
     service.spec.family_policy == FamilyPolicy::PreferDualStack
         && wish.address.is_none()

@@ -17,13 +17,16 @@ use crate::kubernetes::{KubernetesClient, Warning, parse_address, parse_cidr};
 
 const LIST_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The last list of the `IPAddressPools`. A watch is not used, because it would fail without pause in a cluster that lacks the kind.
+/// The result of the last list of MetalLB's `IPAddressPools`. They are polled, because a watch would fail continuously
+/// in a cluster without MetalLB.
 #[derive(Debug, Default)]
 pub(super) struct MetalLb {
     listed_at: Option<Instant>,
-    /// `None` if the cluster has no MetalLB. After a failed list, the previous pools stay.
+    /// The `IPAddressPools` from the last successful list. `None` if the cluster has no MetalLB, or no list has
+    /// succeeded yet.
     pub(super) pools: Option<Vec<AddressPool>>,
-    /// The Services whose addresses lay in no single pool at the time of the list.
+    /// A warning for each Service that MetalLB does not announce, because no single `IPAddressPool` had all of its
+    /// addresses at the time of the list.
     pub(super) unannounced: BTreeSet<Warning<ServiceId>>,
     /// Why the last list failed.
     pub(super) problem: Option<String>,
@@ -35,7 +38,7 @@ pub(super) struct AddressPool {
     pub(super) name: String,
     pub(super) ranges: Vec<Range>,
     pub(super) is_auto_assigned: bool,
-    /// MetalLB assigns no address that ends in `.0` or `.255`.
+    /// The pool's `avoidBuggyIPs`: whether MetalLB skips the addresses that end in `.0` or `.255`.
     pub(super) avoids_buggy_addresses: bool,
     pub(super) allocation: Option<ServiceAllocation>,
 }
@@ -44,7 +47,7 @@ pub(super) struct AddressPool {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct ServiceAllocation {
-    /// MetalLB tries the lowest number first, and 0 last.
+    /// The pool's priority. MetalLB tries the pool with the lowest number first, and pools with 0 last.
     pub(super) priority: i64,
     pub(super) namespaces: BTreeSet<String>,
     pub(super) namespace_selectors: Vec<Value>,
@@ -52,7 +55,8 @@ pub(super) struct ServiceAllocation {
 }
 
 impl MetalLb {
-    /// Lists the pools again if the last list is old.
+    /// Lists MetalLB's pools again if the last list is older than `LIST_INTERVAL`, and finds the Services that MetalLB
+    /// does not announce.
     pub(super) async fn update(&mut self, kubernetes: &KubernetesClient, served: &[&Service]) {
         if self
             .listed_at
@@ -106,7 +110,7 @@ impl AddressPool {
     }
 }
 
-/// Returns `None` if the cluster has no MetalLB.
+/// Lists MetalLB's `IPAddressPools`. Returns `None` if the cluster has no MetalLB.
 async fn list_pools(kubernetes: &KubernetesClient) -> Result<Option<Vec<AddressPool>>> {
     let kind = GroupVersionKind::gvk("metallb.io", "v1beta1", "IPAddressPool");
     let listed = kubernetes

@@ -50,7 +50,7 @@ pub(super) const CATALOG: MetricCatalog = MetricCatalog {
     ],
 };
 
-/// The state of the Services after a round.
+/// The counts of Services and addresses after a round, for the metrics and the log's summary.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Totals {
     pub(super) recorded: usize,
@@ -58,7 +58,7 @@ pub(super) struct Totals {
     pub(super) waiting: usize,
     pub(super) pending_changes: usize,
     pub(super) missing_restrictions: usize,
-    /// In the order of [`Reason::ALL`].
+    /// The number of refused Services for each reason, in the order of [`Reason::ALL`].
     pub(super) refused: [usize; Reason::ALL.len()],
 }
 

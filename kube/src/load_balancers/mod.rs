@@ -3,15 +3,17 @@
 //!
 //! It follows the rules of [`crate::reconcile`], and these:
 //!
-//! 1. A Service's address changes only if its request has changed. Its status records the request that was last applied, so
-//!    neither a restore nor an edit of a pool looks like such a change.
+//! 1. A Service's address changes only if its request has changed. Its status records the request that was last
+//!    applied, so neither a restore nor an edit of a pool looks like such a change.
 //! 2. A claim is in use if any Service has its address. Its owner decides only who may newly get that address.
-//! 3. Replicas decide in the order of the Services' versions, and change one member of a group in a round. So two of them decide
-//!    alike, even if one has seen more.
+//! 3. Replicas decide in the order of the Services' versions, and change only one member of a sharing group in a round.
+//!    So two replicas decide alike, even if one has seen more changes.
 //! 4. No Service newly gets an address that its namespace may not use. An address that it has already stays.
-//! 5. Record-only mode reports every change that a switch-over would make, because [`switch_over`] runs the same decision.
+//! 5. Record-only mode reports every change that a switch-over would make, because [`switch_over`] runs the same
+//!    decision.
 //!
-//! [`request`] and [`service`] read a Service. [`comparison`] and [`decision`] do no I/O. [`recording`] and [`assignment`] write.
+//! [`request`] and [`service`] read a Service. [`comparison`] and [`decision`] do no I/O. [`recording`] and
+//! [`assignment`] write.
 
 mod assignment;
 mod comparison;
@@ -114,7 +116,8 @@ pub(crate) async fn run_load_balancer_controller(arguments: &LoadBalancerArgumen
     };
     let kubernetes = KubernetesClient::new(&arguments.kubernetes)?;
     let mut connection = ReloadingClient::default();
-    // A wrong URL or a missing file fails now, and not in every round.
+    // Build the client once at startup, so that a wrong URL or a missing file stops the process instead of failing
+    // every round.
     connection.client(&arguments.ipamd)?;
     if let Some(address) = arguments.metrics_address {
         metrics::CATALOG.serve((address, arguments.metrics_port).into(), &arguments.cluster)?;
@@ -151,7 +154,7 @@ pub(crate) async fn run_load_balancer_controller(arguments: &LoadBalancerArgumen
     }
 }
 
-/// Returns it with a leading dot.
+/// Parses the value of `--dns-suffix`, and returns the domain with a leading dot.
 fn parse_dns_suffix(text: &str) -> Result<String> {
     let example = format!("x.{}", text.strip_prefix('.').unwrap_or(text));
     Ok(parse_dns_name(&example)

@@ -8,14 +8,17 @@ use super::metrics;
 use super::service::{Service, ServiceId, format_addresses};
 use crate::kubernetes::Warning;
 
-/// The addresses of the Services whose status the controller has not written.
+/// The addresses that another allocator has written to each Service's status. An empty list means that it has erased
+/// them.
 type ForeignAddresses = BTreeMap<ServiceId, Vec<IpAddr>>;
 
 #[derive(Debug, Default)]
 pub(super) struct OtherAllocators {
-    /// The foreign addresses that were there in the first round, such as those from before a switch-over. They need no warning.
+    /// The addresses from another allocator that Services already had in the controller's first round, such as those
+    /// from before a switch-over. They need no warning. `None` before that round.
     inherited: Option<ForeignAddresses>,
-    /// The foreign addresses of the previous round, which the metric has counted already.
+    /// The addresses from another allocator that Services had in the previous round. The metric has already counted
+    /// these changes.
     counted: ForeignAddresses,
 }
 

@@ -23,7 +23,8 @@ pub(super) struct Policy {
 /// The namespaces whose Services may get addresses from a pool.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Namespaces {
-    /// The operator has written `*`, to confirm that a restriction of MetalLB is dropped.
+    /// Every namespace may use the pool. The operator writes `*` to confirm that a restriction of MetalLB is dropped on
+    /// purpose.
     All,
     Only(BTreeSet<String>),
 }

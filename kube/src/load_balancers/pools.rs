@@ -16,27 +16,32 @@ use crate::reconcile::pools::lifecycle_problem;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct ServicePools {
-    /// In the order of `--pools`.
+    /// All pools of `--pools`, in the order of that flag, including those that do not exist.
     pub(super) all: Vec<ServicePool>,
-    /// The indexes of the pools of `--auto-assign` and their IPv6 twins, in the order of that flag.
+    /// The indexes in `all` of the pools of `--auto-assign`, in the order of that flag. A pool `NAME` also brings in
+    /// its IPv6 twin `NAME-6`.
     auto_assign: Vec<usize>,
-    /// Whether the two addresses of a Service must come from twins. Without a policy, each family has its own default, as in 0.6.0.
+    /// Whether the two addresses of a dual-stack Service must come from twin pools, `NAME` and `NAME-6`. False without
+    /// `--namespaces` and `--auto-assign`: each family then has its own default pool, as in 0.6.0.
     keeps_twins_together: bool,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct ServicePool {
     pub(super) name: String,
-    /// Empty if the pool does not exist.
+    /// The pool's CIDRs. Empty if the pool does not exist.
     pub(super) cidrs: Vec<Prefix>,
-    /// The CIDRs without the exclusions, the unusable ends of subnets, and the children that are listed too.
+    /// The addresses that ipamd can choose from: the pool's CIDRs without its exclusions, unusable network and
+    /// broadcast addresses, and child pools that are also in `--pools`.
     pub(super) assignable: Vec<Range>,
     pub(super) space: Option<Name>,
     /// The pools that serve a claim under this name: the pool itself, or the targets of an alias.
     pub(super) targets: Vec<Name>,
-    /// The entry of `--namespaces` for this pool, or else for its IPv4 twin.
+    /// The namespaces that may use this pool, from `--namespaces`. A pool `NAME-6` without an entry has that of `NAME`.
+    /// `None` if there is no entry, which allows all namespaces.
     pub(super) namespaces: Option<Namespaces>,
-    /// Why the pool gives no Service a new address.
+    /// Why no Service can get a new address from the pool, for example because it is closed. `None` if the pool is
+    /// usable.
     pub(super) obstacle: Option<Refusal>,
 }
 
@@ -78,7 +83,8 @@ impl ServicePools {
         }
     }
 
-    /// The pools as they will be after the switch-over, whose last step opens them.
+    /// Returns the pools with the closed ones treated as open. That is how they will be after the switch-over, whose
+    /// last step opens them.
     pub(super) fn opened(mut self) -> Self {
         for pool in &mut self.all {
             pool.obstacle.take_if(|it| it.reason == Reason::PoolClosed);
@@ -131,9 +137,10 @@ impl ServicePools {
         )))
     }
 
-    /// The pools that a Service tries in turn if it asks for none. `beside` is the pool of its other family.
+    /// Returns the pools to try, in order, for a Service that asks for no pool. `beside` is the pool of the Service's
+    /// other address family.
     ///
-    /// A missing pool counts for both families, because the next pool must not take its place.
+    /// A pool that does not exist counts for both families, because the next pool must not take its place.
     pub(super) fn automatic(
         &self,
         namespace: &str,
@@ -163,12 +170,12 @@ impl ServicePools {
         }
     }
 
-    /// The pool `NAME`, if this is the pool `NAME-6`.
+    /// Returns the pool `NAME` if `pool` is its IPv6 twin `NAME-6`.
     pub(super) fn ipv4_twin(&self, pool: &ServicePool) -> Option<&ServicePool> {
         self.named(pool.twin_name()?)
     }
 
-    /// Why [`Self::automatic`] has found no pool.
+    /// Builds the refusal that explains why [`Self::automatic`] has found no pool for a Service.
     pub(super) fn no_automatic_pool(
         &self,
         namespace: &str,
@@ -188,7 +195,8 @@ impl ServicePools {
         Reason::InvalidRequest.because(message)
     }
 
-    /// The pool of a family among those that a Service names, or their twins.
+    /// Returns the pool of this address family among the pools that a Service names. For IPv6, a name `NAME` also
+    /// stands for the pool `NAME-6`. Returns `None` if no named pool has the family.
     pub(super) fn requested(
         &self,
         names: &BTreeSet<String>,

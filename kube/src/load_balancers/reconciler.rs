@@ -25,28 +25,30 @@ use crate::reconcile::cluster::Cluster;
 use crate::reconcile::pools::{Change, PoolRecords};
 use crate::reconcile::requests::ClusterClient;
 
-/// No Service has this name.
+/// The holder of the dry-run claims that test the token and the pools. No real Service can have this name.
 const PROBE_HOLDER: &str = "PROBE/PROBE";
 /// In record-only mode, how long the other allocator may take to serve a new Service before the controller warns about it.
 const OTHER_ALLOCATOR_DELAY: Duration = Duration::from_secs(3);
 
-/// The memory between rounds. It only saves requests and counts the time: a new one is always correct.
+/// Runs the controller's rounds, and keeps state between them. That state only saves requests and measures waiting
+/// times, so a new `Reconciler` is always correct.
 pub(super) struct Reconciler<'a> {
     settings: &'a Settings,
     kubernetes: &'a KubernetesClient,
     pools: Option<PoolRecords>,
-    /// `None` if they must be listed again.
+    /// The claims from the previous round. `None` if they must be listed again.
     claims: Option<Claims>,
     /// Why ipamd would refuse the claims of a new Service.
     setup_problems: Vec<String>,
     recorder: Recorder,
     assigner: Assigner,
-    /// By generation.
+    /// Tracks how long each claim, identified by its generation, has been unused.
     unused: DifferenceTracker<u64>,
-    /// In record-only mode, the Services without an address.
+    /// In record-only mode, tracks how long each Service has been without an address.
     unserved: DifferenceTracker<ServiceId>,
     retry_at: Instant,
-    /// Releases need a list of all Services, during which new ones wait.
+    /// The earliest time at which the controller lists all Services again in order to release claims. These lists are
+    /// spaced out, because new Services wait during each.
     release_at: Instant,
 }
 
@@ -63,13 +65,13 @@ pub(super) struct Findings {
     pub(super) refusals: BTreeMap<ServiceId, Refusal>,
     /// In record-only mode, the Services whose addresses would change at the switch-over, each with a message.
     pub(super) pending_changes: BTreeMap<ServiceId, String>,
-    /// By Service and the reason of the event.
+    /// The messages about irregular addresses that Services keep, by Service and event reason, such as `OutsidePools`.
     pub(super) irregularities: BTreeMap<(ServiceId, &'static str), String>,
-    /// Each stops the assignments from a pool.
+    /// Problems with the pools or the token, each of which stops the assignments from a pool.
     pub(super) problems: Vec<String>,
     pub(super) warnings: Vec<String>,
     pub(super) has_more_work: bool,
-    /// `services` lacks a status that was just written.
+    /// Whether `services` is outdated, because it lacks a status that was just written.
     pub(super) is_outdated: bool,
 }
 
@@ -90,6 +92,7 @@ impl<'a> Reconciler<'a> {
         }
     }
 
+    /// Runs one round: releases unused claims, records the Services' addresses, assigns new ones, and reports to ipamd.
     /// After an error, continue with a new `Reconciler`.
     pub(super) async fn run_round(
         &mut self,
@@ -97,7 +100,8 @@ impl<'a> Reconciler<'a> {
         watched: &Watched<Service>,
     ) -> Result<Findings> {
         let (started, cluster) = (Instant::now(), ipamd.cluster);
-        // Before the claims, so that those include what another replica has assigned to these Services.
+        // Read the Services before the claims, so that the claims include whatever another replica has assigned to
+        // these Services.
         let seen = watched.current().await?;
         let is_retry = started >= self.retry_at;
         let (records, mut claims, change) = self.read_records(ipamd, is_retry).await?;
@@ -111,7 +115,8 @@ impl<'a> Reconciler<'a> {
 
         let has_transfer = self.has_untried_transfer(&corrections);
         if has_transfer {
-            // It copies the labels, and no pool shows that an operator has edited those.
+            // List the claims again before a transfer. A transfer copies the claim's labels, and the pools' revisions
+            // do not show whether an operator has edited those.
             claims = Claims::list(ipamd).await?;
         }
         let report = records.recovery.report_of(cluster.name.as_str());
@@ -156,12 +161,14 @@ impl<'a> Reconciler<'a> {
                 .run(ipamd, self.kubernetes, &decider, &findings.conflicts)
                 .await?
         };
-        // The waiting Services have been patched, so a delayed patch with an address of the lost cluster would now fail.
+        // Report to ipamd only now that the waiting Services have been patched. After a restore, a delayed patch with
+        // an address from the lost ipamd cluster then fails, because the Service's version has changed.
         if is_current && !progress.is_outdated {
             warnings.extend(send_report(ipamd, &records, &findings).await?);
         }
         if is_retry {
-            // A thousand refusals must leave time for new Services.
+            // Schedule the next retry of refused requests at least five times as far ahead as this round took, so that
+            // even a thousand refusals leave time for new Services.
             self.retry_at = started + RETRY_INTERVAL.max(started.elapsed() * 5);
         }
         findings.is_outdated =
@@ -174,7 +181,8 @@ impl<'a> Reconciler<'a> {
         Ok(findings)
     }
 
-    /// Lists the claims only if they may have changed, and lets the refused requests be repeated that may now succeed.
+    /// Reads the pools, and lists the claims if they may have changed. Also forgets the refusals of the requests that
+    /// may now succeed, so that they are sent again.
     async fn read_records(
         &mut self,
         ipamd: ClusterClient<'_>,
@@ -217,7 +225,8 @@ impl<'a> Reconciler<'a> {
         }
     }
 
-    /// What a switch-over would do, apart from serving the new Services that the other allocator is about to serve.
+    /// Predicts what a switch-over would do to the Services. Leaves out new Services without an address, which the
+    /// other allocator is about to serve.
     fn forecast(&mut self, decider: &Decider<'_>) -> Forecast {
         let unserved = decider
             .view
@@ -245,7 +254,7 @@ impl<'a> Reconciler<'a> {
         Ok(listed)
     }
 
-    /// Of the claims that have been unused for the grace period.
+    /// Returns the generations of the claims that have been unused for the grace period, and so are due for release.
     fn due_generations(&mut self, view: &Comparison<'_>, claims: &Claims) -> BTreeSet<u64> {
         let unused = view.unused(claims).map(|it| it.generation).collect();
         BTreeSet::from_iter(self.unused.persistent_differences(unused, Instant::now()))
@@ -262,7 +271,8 @@ impl<'a> Reconciler<'a> {
         })
     }
 
-    /// What is known once the addresses are recorded.
+    /// Collects the conflicts, irregularities and pool problems that are known once the Services' addresses are
+    /// recorded.
     fn findings(&self, view: &Comparison<'_>, claims: &Claims) -> Findings {
         let obstacles = view
             .pools
@@ -308,7 +318,8 @@ impl<'a> Reconciler<'a> {
     }
 }
 
-/// Finds mistakes in the token and the pools before a new Service meets them.
+/// Sends a dry run of a claim to each pool, to find mistakes in the token or the pool before a new Service runs into
+/// them. Returns a message for each mistake.
 async fn probe_pools(ipamd: ClusterClient<'_>, records: &PoolRecords) -> Result<Vec<String>> {
     let mut problems = Vec::new();
     for pool in &records.found {

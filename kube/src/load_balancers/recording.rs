@@ -1,4 +1,5 @@
-//! Makes the claims follow the Services: records addresses, gives claims their current holder and labels, and releases the rest.
+//! Keeps the claims in line with the Services: claims the addresses in use, updates each claim's holder and labels, and
+//! releases unused claims.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -20,12 +21,14 @@ use super::refusal::{Reason, Refusal, RefusedRequests};
 use crate::log::log_to_stderr;
 use crate::reconcile::requests::{ClusterClient, REQUESTS_IN_FLIGHT_MAX, split_refusal};
 
-/// What the claim of an address in use needs.
+/// The change that is needed to bring the claim of an address in use up to date.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Correction {
-    /// It is missing, or from a backup, so that ipamd could give the address to another holder.
+    /// Claim the address. Its claim is missing or comes from a backup, so ipamd could give the address to another
+    /// holder.
     Record,
-    /// It is replaced by one of the rightful holder, in one write. This needs a consistent read of the Services.
+    /// Replace the claim with a claim of the Service or sharing group that should hold the address, in one atomic
+    /// write. This needs a consistent read of the Services.
     Transfer,
     Relabel,
 }
@@ -33,9 +36,10 @@ pub(super) enum Correction {
 #[derive(Debug, Default)]
 pub(super) struct Recorder {
     pub(super) refused: RefusedRequests<(IpAddr, Correction)>,
-    /// During a recovery: the first revision after the restore.
+    /// The first revision after the restore, while a recovery is active. `None` at any other time.
     restore_revision: Option<u64>,
-    /// The generations that were confirmed. In a pool that is open again, that changes no revision.
+    /// The generations of the claims that the controller has confirmed during this recovery. They are tracked here
+    /// because, in a pool that is open again, a confirmation does not change the claim's revision.
     confirmed: BTreeSet<u64>,
 }
 
@@ -78,7 +82,8 @@ impl Recorder {
         corrections.collect()
     }
 
-    /// Returns false if the claims may be outdated. Each address has its own request, so that no refusal hits another.
+    /// Sends the corrections to ipamd, and updates `claims`. Returns false if `claims` may be outdated. Each address
+    /// has its own request, so that a refusal affects no other address.
     pub(super) async fn correct(
         &mut self,
         ipamd: ClusterClient<'_>,
@@ -123,7 +128,8 @@ impl Recorder {
         Ok(is_current)
     }
 
-    /// Why claims that do hold their addresses are out of date. A closed pool allows no edit, which needs no warning.
+    /// Returns a warning for each existing claim whose holder or labels ipamd has refused to update. A refusal because
+    /// the pool is closed is expected, and gets no warning.
     pub(super) fn warnings(&self, corrections: &BTreeMap<IpAddr, Correction>) -> Vec<String> {
         let updates = corrections
             .iter()
@@ -182,8 +188,10 @@ fn corrected_claim(
     Some(request)
 }
 
-/// A recovery claim would replace the backup's holder. That is right only if a status shows that the lost cluster had given the
-/// address to the Service. Otherwise both may be using it.
+/// Returns a refusal if, after a restore, another claim from the backup has an address that a Service uses.
+///
+/// A recovery claim would replace that claim. That is right only if the Service's status shows that the lost ipamd
+/// cluster had given it the address. Otherwise both holders may be using the address.
 async fn protect_restored_holder(
     ipamd: ClusterClient<'_>,
     view: &Comparison<'_>,
@@ -233,7 +241,8 @@ async fn send_correction(
     send_claims(ipamd, replaced, vec![request]).await
 }
 
-/// Sends only the difference, because an operator may have edited other labels since the claims were listed.
+/// Changes a claim's labels to `labels`. Sends only the changed labels, because an operator may have edited others
+/// since the claims were listed.
 async fn relabel(
     ipamd: ClusterClient<'_>,
     claim: &ServiceClaim,
@@ -260,7 +269,7 @@ pub(super) async fn release_claims(
     claims: &mut Claims,
     mut unused: Vec<ServiceClaim>,
 ) -> Result<Vec<String>> {
-    // A holder gets back the address that was released last, so its newest claim goes last.
+    // Release each holder's newest claim last, because a holder gets back the address that was released last.
     unused.sort_by_key(|it| (it.holder.clone(), it.generation));
     let of_holders =
         stream::iter(unused.chunk_by(|one, other| one.holder == other.holder)).map(async |own| {

@@ -16,7 +16,8 @@ use super::service::{Holder, Service};
 use crate::reconcile::cluster::{Cluster, fit_name, name_other_cluster};
 use crate::reconcile::requests::ClusterClient;
 
-/// The Services of several namespaces to which another allocator gave the address, also those that are deleted now.
+/// The label that lists the Services of several namespaces to which another allocator gave the claim's address. Deleted
+/// Services stay listed, so that they can get the address back.
 pub(super) const SHARED_BY_LABEL: &str = "shared-by";
 
 #[derive(Debug, Clone)]
@@ -27,7 +28,7 @@ pub(super) struct ServiceClaim {
     pub(super) pool: PoolRef,
     pub(super) generation: u64,
     pub(super) revision: u64,
-    /// A recovery from a table restores no manager.
+    /// Whether the claim names this controller as its manager. A claim that was recovered from a table has no manager.
     pub(super) has_manager: bool,
     pub(super) labels: Labels,
     pub(super) annotations: Labels,
@@ -37,11 +38,13 @@ pub(super) struct ServiceClaim {
 #[derive(Debug, Default)]
 pub(super) struct Claims {
     pub(super) by_address: BTreeMap<IpAddr, ServiceClaim>,
-    /// The holders that have claims of another cluster with this name, each with that cluster's ID.
+    /// The holders for which another Kubernetes cluster with the same `--cluster` name has claims, each with that
+    /// cluster's ID.
     pub(super) of_other_clusters: BTreeMap<Holder, String>,
-    /// A node CIDR controller or a CNI host has this name, so their reports would replace each other.
+    /// Whether a node CIDR controller or a CNI host also uses this controller's name. Their reports to ipamd would then
+    /// replace each other.
     pub(super) is_name_shared: bool,
-    /// Also those of claims that are not in `by_address`.
+    /// The names of all claims under this controller's name, including the claims that are not in `by_address`.
     names: BTreeSet<String>,
 }
 
@@ -101,7 +104,8 @@ impl Claims {
         self.names.contains(name)
     }
 
-    /// `CLUSTER.NAMESPACE.SERVICE.ipv4`, and then the same with `.2` and so on, as far as no claim has them.
+    /// Returns the unused names for a new claim, in order: `CLUSTER.NAMESPACE.SERVICE.ipv4`, then the same with `.2`,
+    /// `.3` and so on.
     pub(super) fn free_names(
         &self,
         cluster: &Cluster,
@@ -118,14 +122,16 @@ impl Claims {
 }
 
 impl ServiceClaim {
-    /// Whether a Service may return to this address, although the holder is of another namespace.
+    /// Whether the claim's label `shared-by` lists the Service, and the sharing keys match. The Service may then get
+    /// the address back, even if the claim's holder is in another namespace.
     pub(super) fn was_shared_with(&self, service: &Service) -> bool {
         let (id, listed) = (service.id.to_string(), self.labels.0.get(SHARED_BY_LABEL));
         service.requested_holder.sharing_key() == self.holder.sharing_key()
             && listed.is_some_and(|it| it.split(',').any(|name| name == id))
     }
 
-    /// The request that returns this claim, or brings it back if another replica has just released it.
+    /// Builds the request that repeats this claim. It returns the existing claim, or creates the claim again if another
+    /// replica has just released it.
     pub(super) fn repetition(&self, cluster: &Cluster) -> ClaimCreate {
         let request = claim_request(cluster, &self.holder, self.pool.clone(), Some(self.address));
         ClaimCreate {
@@ -139,7 +145,7 @@ impl ServiceClaim {
     }
 }
 
-/// Without a name and labels.
+/// Builds a claim request for a holder, without a name or labels. If `address` is `None`, ipamd chooses the address.
 pub(super) fn claim_request(
     cluster: &Cluster,
     holder: &Holder,
@@ -155,13 +161,14 @@ pub(super) fn claim_request(
     }
 }
 
-/// Sends one atomic batch. An exact address that lies in a child pool is claimed there.
+/// Releases `replaced` and creates the claims, in one atomic batch. If a requested address lies in a child pool, claims
+/// it from that pool instead.
 pub(super) async fn send_claims(
     ipamd: ClusterClient<'_>,
     replaced: Option<ClaimRelease>,
     mut requests: Vec<ClaimCreate>,
 ) -> Result<Result<Vec<Claim>, Refusal>> {
-    // Each pass goes one level deeper in the tree of pools.
+    // Each retry moves a request one level down the tree of pools, so the loop ends.
     loop {
         let refusal = match ipamd.claim_atomically(replaced.clone(), &requests).await? {
             Ok(claims) => return Ok(Ok(claims)),

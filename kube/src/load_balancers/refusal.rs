@@ -1,6 +1,7 @@
-//! Why a Service does not get what it asks for.
+//! The reasons why a Service does not get what it asks for.
 //!
-//! A message has no counts or times, so that it makes one event, and replicas write the same condition.
+//! A refusal's message has no counts or times. It therefore stays the same between rounds and causes only one event,
+//! and all replicas write the same condition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,9 +28,10 @@ pub(super) struct Refusal {
     pub(super) message: String,
 }
 
-/// The refusals of ipamd and of the API server, which are not asked again until something has changed.
+/// Remembers refused claim requests, so that they are not sent again until something has changed.
 ///
-/// The first refusal of a request may only show that another replica was faster. It counts when it repeats with fresh records.
+/// The first refusal of a request may only mean that another replica was faster. A refusal is confirmed when it repeats
+/// after the claims were read again.
 #[derive(Debug)]
 pub(super) struct RefusedRequests<K> {
     confirmed: BTreeMap<K, Refusal>,
@@ -118,7 +120,8 @@ impl<K: Ord + Clone> RefusedRequests<K> {
         self.confirmed.get(request)
     }
 
-    /// Returns whether the refusal counts. If not, read the records again.
+    /// Records a refusal. Returns true if the request was refused before, which confirms the refusal. Otherwise the
+    /// caller should read the claims again and retry.
     pub(super) fn add(&mut self, request: K, refusal: Refusal) -> bool {
         let counts = !self.refused_once.insert(request.clone());
         if counts {
@@ -127,12 +130,12 @@ impl<K: Ord + Clone> RefusedRequests<K> {
         counts
     }
 
-    /// Lets the requests with such a refusal be sent again.
+    /// Forgets the confirmed refusals for which `is_expired` is true, so that their requests are sent again.
     pub(super) fn expire(&mut self, is_expired: impl Fn(&Refusal) -> bool) {
         self.confirmed.retain(|_, refusal| !is_expired(refusal));
     }
 
-    /// Forgets the other requests.
+    /// Forgets the refusals of all requests for which `is_needed` is false.
     pub(super) fn retain(&mut self, is_needed: impl Fn(&K) -> bool) {
         self.confirmed.retain(|request, _| is_needed(request));
         self.refused_once.retain(is_needed);

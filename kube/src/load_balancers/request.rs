@@ -34,9 +34,10 @@ const SHARING_KEYS: [&str; 5] = [
 ];
 const DNS_NAME_KEY: &str = "ipamd/dns-name";
 const OWN_KEYS: [&str; 4] = [ADDRESS_KEYS[0], POOL_KEYS[0], SHARING_KEYS[0], DNS_NAME_KEY];
-/// The chart sets them on ipamd's own Service.
+/// Annotations that the Helm chart sets on ipamd's own Service. They start with `ipamd/`, but are not refused as
+/// unknown.
 const CHART_KEYS: [&str; 2] = ["ipamd/values", "ipamd/approved-values"];
-/// Values are repeated in conditions and events.
+/// The maximum length of a request annotation's value. It is limited because conditions and events repeat the value.
 const VALUE_BYTES_MAX: usize = 512;
 const PLAIN_KEY_BYTES_MAX: usize = 63;
 
@@ -48,22 +49,22 @@ type Annotations = BTreeMap<String, String>;
 pub(super) struct Placement {
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) pools: BTreeSet<String>,
-    /// At most one of each family.
+    /// The specific addresses that the Service asks for, at most one of each address family.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) addresses: Vec<IpAddr>,
-    /// As it stands in the names of claims.
+    /// The Service's sharing key, as it appears in the names of claims: hashed if it is long or has special characters.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) sharing_key: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Request {
-    /// Without the parts that are invalid.
+    /// The pools, addresses and sharing key that the Service asks for, without the parts that are invalid.
     pub(super) placement: Placement,
     pub(super) dns_name: Option<String>,
-    /// Why it is invalid.
+    /// Why the request is invalid. `None` if it is valid.
     pub(super) problem: Option<String>,
-    /// An annotation that makes Calico's allocator serve the Service.
+    /// The key of an annotation that makes Calico's allocator serve the Service, if the Service has such an annotation.
     pub(super) calico_key: Option<&'static str>,
 }
 
@@ -120,7 +121,8 @@ fn unsupported_key(annotations: &Annotations) -> Option<String> {
     ))
 }
 
-/// An empty value counts as absent, since charts render one for a value that is not set.
+/// Trims an annotation's value, and checks its length. Returns `None` for an empty value, because Helm charts render an
+/// empty string for a setting that is not set.
 fn stated<'a>(key: &str, value: Option<&'a str>) -> Result<Option<&'a str>, String> {
     match value.map(str::trim) {
         Some(text) if text.len() > VALUE_BYTES_MAX => {
@@ -149,7 +151,8 @@ fn agreed_value<T: PartialEq>(
     Ok(found.map(|(_, value)| value))
 }
 
-/// The sources must agree within a family. kube-vip repeats one of two addresses in `spec.loadBalancerIP`.
+/// Parses the addresses that a Service asks for in its annotations and in `spec.loadBalancerIP`. These need to agree
+/// only within each address family, because kube-vip repeats just one of two addresses in `spec.loadBalancerIP`.
 fn parse_addresses(
     annotations: &Annotations,
     load_balancer_ip: Option<&str>,
@@ -186,7 +189,8 @@ fn parse_addresses(
     Ok(found.into_values().map(|(_, address)| address).collect())
 }
 
-/// No plain key has a `~`, so none is mistaken for a hashed one.
+/// Returns a sharing key as it appears in the names of claims: unchanged if it is short and plain, and otherwise as
+/// `~HASH`. No plain key has a `~`, so the two forms cannot collide.
 fn key_in_names(key: &str) -> String {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
     if key.len() <= PLAIN_KEY_BYTES_MAX && key.chars().all(is_plain) {

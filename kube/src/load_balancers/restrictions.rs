@@ -1,6 +1,7 @@
-//! Names the settings of MetalLB's allocator that the controller does not carry over. It does no I/O.
+//! Finds the settings of MetalLB's allocator that the controller's own configuration does not match. It does no I/O.
 //!
-//! These are only warnings. An installation that has never had a policy must keep assigning after an upgrade.
+//! The differences cause only warnings, because an installation that has never set `--namespaces` or `--auto-assign`
+//! must keep assigning addresses after an upgrade.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
@@ -15,16 +16,18 @@ use super::pools::{ServicePool, ServicePools};
 /// Stands for the namespaces that no setting names. No real namespace has this name.
 const OTHER_NAMESPACES: &str = "";
 
-/// The messages for the log.
+/// The differences between MetalLB's `IPAddressPools` and the controller's configuration, as warnings for the log.
 #[derive(Debug, Default)]
 pub(super) struct Differences {
-    /// The `IPAddressPools` that are limited to some Services, while the controller gives their addresses to all.
+    /// A warning for each `IPAddressPool` that MetalLB limits to some Services, while the controller gives its
+    /// addresses to all.
     pub(super) missing_restrictions: BTreeSet<String>,
-    /// The other differences, for which no alert fires.
+    /// The warnings about all differences other than missing restrictions. No alert fires for them.
     pub(super) others: BTreeSet<String>,
 }
 
-/// The position of a pool in MetalLB's order. It tries the variants from the top, and a lower number first.
+/// The position of an `IPAddressPool` in the order in which MetalLB tries its pools. Earlier variants come first, and
+/// so does a lower priority number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     Priority(i64),
@@ -100,7 +103,8 @@ fn overlap(pool: &ServicePool, their: &AddressPool) -> impl Iterator<Item = Rang
     })
 }
 
-/// Whether some common address lies in no pool with an entry. The entry of an alias, a parent or a child protects it as well.
+/// Whether some address that `pool` has in common with the `IPAddressPool` lies in no pool with an entry in
+/// `--namespaces`. The entry of an alias, a parent or a child also covers the address.
 fn has_addresses_without_entry(
     pools: &ServicePools,
     pool: &ServicePool,
@@ -120,7 +124,8 @@ fn missing_restriction(
     allocation: &ServiceAllocation,
     theirs: &[AddressPool],
 ) -> String {
-    // The entry of `NAME` also covers `NAME-6`, so both pools get the same message.
+    // For a pool `NAME-6`, name its IPv4 twin `NAME`, whose entry in `--namespaces` covers both pools. The two then get
+    // the same message.
     let base = pools
         .ipv4_twin(pool)
         .filter(|it| overlap(it, their).next().is_some());
@@ -158,7 +163,8 @@ fn missing_restriction(
     sentences.join(". ")
 }
 
-/// Warns if a pool's entry allows Services that MetalLB does not, or may not follow MetalLB's selectors.
+/// Returns a warning if a pool's entry in `--namespaces` allows a namespace that MetalLB does not, or if MetalLB uses
+/// label selectors, which the entry may not match.
 fn wider_restriction(
     pool: &ServicePool,
     names: &BTreeSet<String>,
@@ -201,7 +207,8 @@ fn buggy_address(pool: &ServicePool, their: &AddressPool) -> Option<String> {
     ))
 }
 
-/// Compares the pools from which MetalLB and the controller serve a Service that asks for none.
+/// Returns warnings about the cases in which MetalLB and the controller would choose different pools for a Service that
+/// asks for no pool.
 fn order_differences(pools: &ServicePools, theirs: &[AddressPool]) -> Vec<String> {
     let allocations = theirs.iter().filter_map(|it| it.allocation.as_ref());
     let entries = pools.all.iter().filter_map(|it| match &it.namespaces {
@@ -252,7 +259,8 @@ fn order_differences(pools: &ServicePools, theirs: &[AddressPool]) -> Vec<String
     messages
 }
 
-/// Finds two pools that the controller tries in this order, and MetalLB in the other. The controller may never try the second.
+/// Finds a pair of pools of which the controller prefers the first, but MetalLB the second. The controller may never
+/// try the second pool at all.
 fn inversion<'a>(
     pools: &'a ServicePools,
     theirs: &[AddressPool],
@@ -287,7 +295,8 @@ fn inversion<'a>(
     })
 }
 
-/// The sentence with the value of `loadBalancers.autoAssign` that matches MetalLB's order, or nothing if MetalLB has no such pool.
+/// Returns a sentence that suggests the value of `loadBalancers.autoAssign` that matches MetalLB's order. Returns an
+/// empty string if MetalLB assigns from none of the pools automatically.
 fn describe_equivalent_order(pools: &ServicePools, theirs: &[AddressPool]) -> String {
     let ranked = pools.all.iter().filter_map(|pool| {
         let rank = counterparts(pool, theirs).filter_map(rank_of).min()?;
@@ -319,7 +328,8 @@ fn counterparts<'a>(
         .filter(move |it| it.ranges.iter().any(is_assignable))
 }
 
-/// Returns `None` if MetalLB uses the pool only on request.
+/// Returns the pool's position in the order in which MetalLB tries its pools, or `None` if MetalLB uses the pool only
+/// on request.
 fn rank_of(their: &AddressPool) -> Option<Rank> {
     their.is_auto_assigned.then_some(match &their.allocation {
         Some(allocation) if allocation.priority > 0 => Rank::Priority(allocation.priority),

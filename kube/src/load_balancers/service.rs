@@ -16,7 +16,8 @@ use super::request::{Placement, Request};
 use crate::kubernetes::{EventSubject, Summary, parse_address};
 
 const ALLOCATED_CONDITION: &str = "ipamd/Allocated";
-/// Its message is an [`Applied`]. An annotation would be lost in `kubectl replace`, and copied with the manifest.
+/// The condition in which the controller records a Service's addresses and the request that they are for, as an
+/// [`Applied`] in JSON. An annotation would be lost in `kubectl replace`, and copied with the manifest.
 const APPLIED_CONDITION: &str = "ipamd/RequestApplied";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,7 +27,8 @@ pub(super) struct ServiceId {
     pub(super) uid: String,
 }
 
-/// A Service, or the Services with one sharing key: `NAMESPACE/SERVICE` or `NAMESPACE/_KEY`. No Service's name has an underscore.
+/// The party for which an address is claimed: a single Service (`NAMESPACE/SERVICE`), or the group of Services with one
+/// sharing key (`NAMESPACE/_KEY`). The two cannot collide, because no Service's name has an underscore.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Holder(pub(super) String);
 
@@ -37,13 +39,15 @@ pub(super) struct Service {
     pub(super) version: String,
     pub(super) is_terminating: bool,
     pub(super) spec: Spec,
-    /// Those of its status.
+    /// The IP addresses in the Service's `status.loadBalancer.ingress`.
     pub(super) addresses: Vec<IpAddr>,
-    /// What this controller has last written. Another one may have changed `addresses` since.
+    /// What this controller last wrote to the condition `ipamd/RequestApplied`, if anything. Another allocator may have
+    /// changed `addresses` since.
     pub(super) written: Option<Applied>,
-    /// For whom its current addresses are held.
+    /// The holder of the Service's current addresses: the Service itself, or its sharing group.
     pub(super) holder: Holder,
-    /// For whom they are held once its request is applied.
+    /// The holder that the Service's addresses will have once its current request is applied. It differs from `holder`
+    /// after a change of the sharing key.
     pub(super) requested_holder: Holder,
     ingress: Vec<LoadBalancerIngress>,
     conditions: Vec<Condition>,
@@ -53,7 +57,7 @@ pub(super) struct Service {
 pub(super) struct Spec {
     pub(super) is_load_balancer: bool,
     pub(super) class: Option<String>,
-    /// The primary one first.
+    /// The Service's `spec.ipFamilies`, with the primary family first.
     pub(super) families: Vec<Family>,
     pub(super) family_policy: FamilyPolicy,
     pub(super) request: Request,
@@ -81,19 +85,23 @@ pub(super) enum FamilyPolicy {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Applied {
     pub(super) addresses: Vec<IpAddr>,
-    /// Those of them that ipamd has never held for it: they lie outside the pools, or are conflicts.
+    /// The entries of `addresses` for which ipamd has never had a claim for this Service, because they lie outside the
+    /// pools or are conflicts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unheld: Vec<IpAddr>,
     pub(super) request: Placement,
-    /// The policy that the Service had when another allocator gave it only one of its two families.
+    /// The Service's `ipFamilyPolicy` at the time when another allocator gave it an address of only one of its two
+    /// families. `None` if that has not happened.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) incomplete_under: Option<FamilyPolicy>,
-    /// The group that the Service has left, for as long as members of that group have the same address.
+    /// The sharing group that the Service has left, for as long as members of that group still have the same address as
+    /// the Service.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) former_holder: Option<Holder>,
 }
 
-/// The controller's part of a status. The default is that of a Service which is no load balancer.
+/// The part of a Service's status that the controller writes. The default value is the status of a Service that is not
+/// a load balancer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct ServiceStatus {
     pub(super) applied: Applied,
@@ -118,7 +126,8 @@ impl Summary for Service {
         let (key, conditions) = (id.to_string(), status.conditions.unwrap_or_default());
         if !spec.is_load_balancer && spec.external_ips.is_empty() && !conditions.iter().any(is_own)
         {
-            // Its changes then wake nobody.
+            // Keep only the key of a Service that does not concern the controller, so that its changes do not trigger a
+            // round.
             return Self {
                 key,
                 ..Self::default()
@@ -152,13 +161,15 @@ impl Summary for Service {
 }
 
 impl Service {
-    /// The request that its addresses are for. Those from another allocator count as the answer to the current one.
+    /// Returns the request for which the Service got its current addresses. Addresses from another allocator are
+    /// assumed to be for the Service's current request.
     pub(super) fn applied_request(&self) -> &Placement {
         self.applied()
             .map_or(&self.spec.request.placement, |it| &it.request)
     }
 
-    /// See [`Applied::incomplete_under`].
+    /// Returns the `ipFamilyPolicy` under which another allocator gave the Service only one of its two address
+    /// families, if that happened. See [`Applied::incomplete_under`].
     pub(super) fn incomplete_under(&self) -> Option<FamilyPolicy> {
         if let Some(applied) = self.applied() {
             return applied.incomplete_under;
@@ -178,7 +189,8 @@ impl Service {
             && self.spec.families.iter().any(|it| self.has_family(*it))
     }
 
-    /// See [`Applied::former_holder`].
+    /// Returns the sharing group that the Service has left, while it still shares an address with that group. See
+    /// [`Applied::former_holder`].
     pub(super) fn former_holder(&self) -> Option<&Holder> {
         self.applied()?.former_holder.as_ref()
     }
@@ -194,14 +206,16 @@ impl Service {
         written.filter(|it| it.addresses == self.addresses)
     }
 
-    /// Whether the controller has written other addresses than it has.
+    /// Whether the Service's addresses differ from those that the controller last wrote, because something else has
+    /// changed or erased them.
     pub(super) fn was_overwritten(&self) -> bool {
         self.written
             .as_ref()
             .is_some_and(|it| it.addresses != self.addresses)
     }
 
-    /// Whether ipamd has held this address for it, at least before a restore.
+    /// Whether the Service's status shows that ipamd has had a claim for this address for the Service. A restore may
+    /// have lost that claim since.
     pub(super) fn had_claim_for(&self, address: IpAddr) -> bool {
         let written = self.written.as_ref();
         written.is_some_and(|it| it.addresses.contains(&address) && !it.unheld.contains(&address))
@@ -223,7 +237,7 @@ impl Service {
         Some(format!("{port}/{protocol}"))
     }
 
-    /// Why the two cannot have one address.
+    /// Returns why this Service and `other` cannot share an address, or `None` if they can.
     pub(super) fn sharing_obstacle(&self, other: &Self) -> Option<String> {
         let (own, theirs) = (&self.spec, &other.spec);
         let dns_names = own
@@ -265,7 +279,8 @@ impl Service {
             && wanted.iter().all(|it| self.conditions.contains(it))
     }
 
-    /// A merge patch that applies only to this version. It keeps what others have written.
+    /// Builds the merge patch that sets the Service's status. The patch applies only to this `resourceVersion`, and
+    /// keeps the conditions and host names that other controllers have written.
     pub(super) fn status_patch(&self, status: &ServiceStatus) -> Value {
         let others = self.conditions.iter().filter(|it| !is_own(it)).cloned();
         let conditions: Vec<Condition> = others.chain(self.own_conditions(status)).collect();
@@ -410,7 +425,8 @@ fn address_of(entry: &LoadBalancerIngress) -> Option<IpAddr> {
     parse_used_address(entry.ip.as_deref()?)
 }
 
-/// For kube-proxy, `::ffff:192.0.2.1` is an IPv4 address.
+/// Parses an address that a Service uses. An IPv4-mapped address such as `::ffff:192.0.2.1` becomes IPv4, because
+/// kube-proxy treats it that way.
 fn parse_used_address(text: &str) -> Option<IpAddr> {
     Some(parse_address(text)?.to_canonical())
 }

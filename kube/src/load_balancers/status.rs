@@ -20,7 +20,7 @@ pub(super) struct Status<'a> {
     warnings: Warnings<ServiceId>,
     metallb: MetalLb,
     other_allocators: OtherAllocators,
-    /// `None` before the first complete round.
+    /// The totals that were logged last. `None` before the first complete round.
     totals: Option<Totals>,
 }
 
@@ -113,7 +113,8 @@ impl<'a> Status<'a> {
                 .replace(self.kubernetes, reason, warnings)
                 .await;
         }
-        // While there is more work, a conflict may still wait for its confirmation.
+        // Log the totals only when they are final. While there is more work, a conflict may be missing from them,
+        // because a refusal counts only once it has repeated.
         let is_final = !findings.is_outdated && !findings.has_more_work;
         if is_final && self.totals.replace(totals) != Some(totals) {
             log_to_stderr(&totals.to_string());
@@ -133,7 +134,8 @@ impl<'a> Status<'a> {
         .publish();
         metrics::set_up(false);
         self.problems.replace_and_return_new([format!("{error:#}")]);
-        // Without the cause, which names another endpoint each time.
+        // Leave the error's cause out of the event. The cause names another endpoint each time, so every round would
+        // create a new event.
         let message = format!("{error}. The log of ipamd-load-balancers has more");
         let waiting = self
             .waiting(services)

@@ -1,6 +1,8 @@
-//! Foresees, in record-only mode, what the controller will do once it assigns. It does no I/O.
+//! Predicts, in record-only mode, what the controller will do once it assigns addresses itself (the switch-over). It
+//! does no I/O.
 //!
-//! It runs the same [`Decider`] as the assignment, so a Service that is not reported here keeps its addresses at the switch-over.
+//! It runs the same [`Decider`] as the assignment, so a Service that is not reported here keeps its addresses at the
+//! switch-over.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -63,8 +65,8 @@ fn describe_change(service: &Service, sources: &[Source]) -> String {
     }
 }
 
-/// Warns of a Service that is joining or leaving a group. The members of a group change one after another, so the first
-/// decision does not show whether this Service will have to follow the others.
+/// Returns a warning if the Service is joining or leaving a sharing group. The members of a group change one after
+/// another, so the first decision does not show whether this Service will have to move with the others.
 fn describe_regrouping(decider: &Decider<'_>, service: &Service) -> Option<String> {
     let holders = [&service.holder, &service.requested_holder];
     let mut members = holders.iter().flat_map(|it| decider.view.members(it));

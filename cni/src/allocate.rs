@@ -24,7 +24,7 @@ use crate::range_pools::NetworkPoolProvisioner;
 use crate::shared_space::SharedSpace;
 use crate::state::ClaimRecord;
 
-/// One address of the attachment.
+/// An address that ipamd has allocated to the attachment, with its claim.
 #[derive(Debug)]
 pub(crate) struct AllocatedAddress {
     pub(crate) claim: Claim,

@@ -28,11 +28,12 @@ use crate::routing::RoutingSnapshot;
 
 /// How often the pool is checked for new blocks: one small read.
 const POOL_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Every host has a watch of the Nodes, so it is renewed as rarely as kube-rs allows.
+/// How often the watch of the Nodes is renewed. Every host has such a watch, so this is as rare as kube-rs allows.
 const WATCH_RENEWAL_SECONDS: u32 = 290;
 
 #[derive(Debug, clap::Args)]
-// Only the routes need ipamd. Endpoints without a pool are refused, because the routes would be missing unnoticed.
+// Make the endpoints optional, because only the routes need ipamd. Refuse endpoints without a pool, because the agent
+// would then keep no routes and nobody would notice.
 #[command(mut_arg("endpoints", |endpoints| endpoints.required(false).requires("pool")))]
 pub(crate) struct AgentArguments {
     #[command(flatten)]
@@ -71,12 +72,13 @@ struct RouteAgent<'a> {
 
 struct PoolWithBlocks {
     pool: Pool,
-    /// Each block with its owner.
+    /// The pool's per-host blocks, each with its owner: the host's name.
     blocks: BTreeMap<Prefix, String>,
 }
 
 impl PoolWithBlocks {
-    /// A closed pool shows as draining.
+    /// Whether the list of blocks is known to be complete. It may not be while the pool is closed for a recovery, which
+    /// the API shows as the phase `Draining`.
     fn knows_all_blocks(&self) -> bool {
         self.pool.status.phase != PoolPhase::Draining
     }
@@ -129,7 +131,8 @@ async fn keep_routes(arguments: &AgentArguments, kubernetes: KubernetesClient) -
             let updated = agent.update_routes(pool);
             problems.extend(updated.context("cannot list the routes")?);
         }
-        // One event is enough to draw attention to the log.
+        // Record an event for only the first new problem. One event is enough to draw attention to the log, which has
+        // them all.
         if let Some(problem) = route_problems.replace_and_return_new(problems).first() {
             record_warning(&agent.kubernetes, &arguments.node, "RouteFailed", problem).await;
         }
@@ -160,7 +163,8 @@ impl<'a> RouteAgent<'a> {
         Ok(())
     }
 
-    /// Returns a problem for each route that could not be added or deleted.
+    /// Adds and deletes this host's routes to match a pool's blocks. Returns a message for each route that could not be
+    /// added or deleted.
     fn update_routes(&self, known: &PoolWithBlocks) -> Result<Vec<String>> {
         let cidrs: Vec<Prefix> = known.pool.allocated_cidrs().collect();
         let routing = RoutingSnapshot {
@@ -189,7 +193,8 @@ impl<'a> RouteAgent<'a> {
         Ok(problems)
     }
 
-    /// Reports the blocks that this host had before its Node was deleted, and has no more.
+    /// Warns about the blocks that this host had before its Node was deleted and no longer has. Records the current
+    /// blocks in the state file for the next comparison.
     async fn report_lost_blocks(&self) -> Result<()> {
         let AgentArguments {
             node, state_file, ..
@@ -204,7 +209,7 @@ impl<'a> RouteAgent<'a> {
             node_uid: own.uid.clone(),
             blocks: blocks.map(|(block, _)| block.to_string()).collect(),
         };
-        // Only the report depends on this file, so a missing or torn one counts as empty.
+        // Treat a missing or partly written state file as empty. Only the warning about lost blocks depends on it.
         let text = fs::read(state_file).unwrap_or_default();
         let before: SavedHostBlocks = serde_json::from_slice(&text).unwrap_or_default();
         if before == now {

@@ -23,7 +23,8 @@ use tokio::time::sleep;
 use crate::kubernetes::{self, KubernetesClient, new_object, secret_value};
 use crate::log::{self, LoggedProblems};
 
-/// The annotation that lists the names in a certificate issued here.
+/// The annotation of the TLS Secret that lists the certificate's host names. Only a certificate that `ipam-kube` issued
+/// has it.
 const CERTIFICATE_NAMES_ANNOTATION: &str = "ipamd/certificate-names";
 const CA_SECRET: &str = "ipamd-ca";
 const TLS_SECRET: &str = "ipamd-tls";
@@ -35,7 +36,7 @@ pub(crate) struct CertificateLifetime {
     /// How long the certificate is valid
     #[arg(long, value_name = "DAYS", default_value_t = 365)]
     days: u32,
-    /// The same in minutes, to test the renewal
+    /// How long the certificate is valid, in minutes instead of days, to test the renewal
     #[arg(long, value_name = "MINUTES", conflicts_with = "days")]
     minutes: Option<u32>,
 }
@@ -73,7 +74,8 @@ pub(crate) async fn renew_forever(arguments: &RenewArguments) -> Result<()> {
     }
 }
 
-/// Issues the certificate if its Secret is missing, or it lacks one of these names.
+/// Issues the certificate if its Secret is missing, or if the certificate lacks one of `names`. Never replaces a
+/// certificate that the operator supplied.
 pub(crate) async fn ensure_certificate(
     kubernetes: &KubernetesClient,
     names: &[String],
@@ -109,7 +111,7 @@ async fn renew_if_due(kubernetes: &KubernetesClient, lifetime: CertificateLifeti
     issue_certificate(kubernetes, Some(tls), &names, lifetime).await
 }
 
-/// `None` if the operator supplied the certificate.
+/// Returns the host names in a certificate that `ipam-kube` issued, or `None` if the operator supplied the certificate.
 fn issued_certificate_names(tls: &Secret) -> Option<Vec<String>> {
     let names = tls.annotations().get(CERTIFICATE_NAMES_ANNOTATION)?;
     Some(names.split(',').map(str::to_owned).collect())

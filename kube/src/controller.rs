@@ -31,9 +31,10 @@ use crate::pod_audit::{AuditedCluster, AuditedPool, PodAudit};
 use crate::reinstalled_hosts::{self, NodeBoots};
 use crate::{gateways, roll_call};
 
-/// Records the names and boots of this cluster's Nodes.
+/// The `ConfigMap` in which the controller records the names and boot IDs of this cluster's Nodes.
 const KNOWN_NODES_CONFIG_MAP: &str = "ipam-cni-nodes";
-/// Time for the agents to answer a roll call, or to try again, before an event names their hosts.
+/// How long the agents get to answer a roll call, or to retry after a conflict, before the controller records a warning
+/// event on their Nodes.
 const AGENT_WAIT: Duration = Duration::from_secs(30);
 const WATCH_RENEWAL_SECONDS: u32 = 30;
 
@@ -52,7 +53,7 @@ pub(crate) struct ControllerArguments {
     /// The label that schedules ipamd on --hosts
     #[arg(long, value_name = "KEY", requires = "hosts")]
     label: Option<String>,
-    /// Hold the Pod IPs that lie in these pools, each with the prefix length of its hosts' blocks
+    /// Make sure that the Pod IPs in these pools have claims. LENGTH is the prefix length of the pool's per-host blocks
     #[arg(long, value_name = "NAME=LENGTH", value_delimiter = ',', value_parser = AuditedPool::parse)]
     pod_pools: Vec<AuditedPool>,
     /// Work only while this replica holds the Lease ipam-cni-controller
@@ -66,7 +67,7 @@ struct Controller<'a> {
     arguments: &'a ControllerArguments,
     kubernetes: KubernetesClient,
     nodes: Watched<Node>,
-    /// Watched only if there are audits.
+    /// The watch of all Pods. `None` without `--pod-pools`, because only the audits of Pod IPs need it.
     pods: Option<Watched<Pod>>,
     connection: ReloadingClient,
     deleted: DeletedNodes,
@@ -79,10 +80,13 @@ struct Controller<'a> {
     leftovers_due: Instant,
 }
 
-/// A claim of an earlier installation: its Node and any reason to keep it, the Node's fence, and its name.
+/// Identifies a claim from an earlier installation of a host:
+/// `((Node name, reason to keep the claim), fence, claim name)`. The fence is ipamd's revision when the Node's UID or
+/// boot ID last changed.
 type Leftover = ((String, Option<&'static str>), u64, Name);
 
-/// Unlike the other controllers, it needs an election: a replica with an older view could start a roll call that has just ended.
+/// Runs `ipam-kube controller`. Unlike the node CIDR and load balancer controllers, its replicas must elect a leader: a
+/// replica with an older view could restart a roll call that has just ended.
 pub(crate) async fn run_controller(arguments: &ControllerArguments) -> Result<()> {
     let kubernetes = KubernetesClient::new(&arguments.kubernetes)?;
     if !arguments.leader_elect {
@@ -163,7 +167,8 @@ async fn run_rounds(arguments: &ControllerArguments, kubernetes: KubernetesClien
 }
 
 impl Controller<'_> {
-    /// Returns the Nodes that exist.
+    /// Releases the addresses and blocks of the Nodes that have stayed deleted for the grace period. Returns the Nodes
+    /// that exist.
     async fn release_deleted_nodes(&mut self) -> Result<Objects<Node>> {
         let nodes = self.nodes.current().await?;
         self.sync_node_labels(&nodes).await;
@@ -245,7 +250,8 @@ impl Controller<'_> {
             return Ok(());
         }
         if reports.has_roll_call() {
-            // Hosts that have answered stay on the list, since an empty one ends the roll call.
+            // Keep the hosts that have answered in the list that is sent to ipamd, because an empty list would end the
+            // roll call.
             let answered = reports.hosts.iter().map(|host| host.node.as_str());
             let asked: Vec<&str> = awaited.iter().map(String::as_str).chain(answered).collect();
             if awaited.is_empty() && !has_conflicts && !self.audits.iter().any(PodAudit::is_closed)
@@ -264,7 +270,8 @@ impl Controller<'_> {
             .await
     }
 
-    /// Returns whether there are conflicts.
+    /// Runs the audits of Pod IPs that are due, and turns address conflicts into events. Returns whether the agent of
+    /// any existing Node has reported a conflict.
     async fn audit_pods(
         &mut self,
         client: &Client,
@@ -352,7 +359,8 @@ impl Controller<'_> {
                 claims.insert(claim.name.clone(), claim.clone());
             }
         }
-        // The lists of a large cluster are expensive.
+        // Pause this check for 20 times as long as it took, because listing the Pods and claims of a large cluster is
+        // expensive.
         self.leftovers_due = now + now.elapsed() * 20;
         let mut kept = BTreeSet::new();
         let verdicts = self.leftovers.persistent_differences(verdicts, now);
@@ -376,7 +384,8 @@ impl Controller<'_> {
         Ok(())
     }
 
-    /// Replaces the warnings of a reason. Each is a Node and a message.
+    /// Replaces the current warning events that have this `reason`. Each warning is a pair of a Node's name and a
+    /// message.
     async fn warn(&mut self, reason: &'static str, warnings: BTreeSet<(String, String)>) {
         let warnings = warnings.into_iter().map(|(node, message)| Warning {
             object: node,
@@ -387,7 +396,8 @@ impl Controller<'_> {
             .await;
     }
 
-    /// Records the boots of the known Nodes. If the tenant is not the one that they were recorded for, ipamd has lost its data.
+    /// Records the UID and boot ID of each known Node in the `ConfigMap`, and returns them. If the tenant was created
+    /// anew since the last record, ipamd has lost its data, so this also starts a roll call.
     async fn update_boots(&self, client: &Client, nodes: &Objects<Node>) -> Result<NodeBoots> {
         let tenant = client.tenant_show(&self.arguments.ipamd.tenant).await?;
         let revision = tenant
@@ -418,13 +428,14 @@ impl Controller<'_> {
         Ok(boots)
     }
 
-    /// Keeps the label on exactly the Nodes with these addresses. A Node that registers again has lost its labels.
+    /// Keeps the label of `--label` on exactly the Nodes whose addresses are in `--hosts`. Runs in every round, because
+    /// a Node that registers again has lost its labels.
     async fn sync_node_labels(&self, nodes: &Objects<Node>) {
         let Some(label) = &self.arguments.label else {
             return;
         };
         for node in nodes.values() {
-            // A Node that has just registered may have no address yet.
+            // Skip a Node that has no address yet, as may happen just after it has registered.
             let Some(address) = node.internal_addresses.first() else {
                 continue;
             };

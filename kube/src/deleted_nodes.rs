@@ -14,14 +14,14 @@ use tokio::time::Instant;
 
 const NODE_RELEASES_PER_ROUND_MAX: usize = 3;
 
-/// The Nodes that are in their grace period.
+/// Tracks the deleted Nodes whose addresses are not released yet, because their grace period is still running.
 #[derive(Debug)]
 pub(crate) struct DeletedNodes {
     grace: Duration,
     absences: BTreeMap<String, NodeAbsence>,
 }
 
-/// When a Node was first missing.
+/// The time and ipamd's revision at which a Node was first seen to be missing.
 #[derive(Debug, Clone, Copy)]
 struct NodeAbsence {
     missing_since: Instant,
@@ -46,7 +46,8 @@ impl DeletedNodes {
         Ok(missing)
     }
 
-    /// Returns false, and changes nothing, if the period has already started.
+    /// Starts the grace period of a missing Node. Returns false, and changes nothing, if the period has already
+    /// started.
     pub(crate) fn start_grace_period(
         &mut self,
         node: &str,
@@ -68,7 +69,8 @@ impl DeletedNodes {
         self.absences.clear();
     }
 
-    /// Removes the Nodes to release in this round, and returns each with its fence.
+    /// Removes and returns the Nodes whose addresses are due for release in this round. Each comes with its fence:
+    /// ipamd's revision at the start of its grace period.
     pub(crate) fn take_due(&mut self, now: Instant) -> Vec<(String, u64)> {
         let grace = self.grace;
         self.absences
@@ -79,7 +81,8 @@ impl DeletedNodes {
     }
 }
 
-/// The claims that the CNI plugin made on a host, or that were imported for it. `None` if the host is alive.
+/// Selects the claims to release for a deleted Node: those that the CNI plugin made on the host, or that were imported
+/// for it. Returns `None` if any of them is newer than the revision `fence`, which shows that the host is alive.
 pub(crate) fn claims_to_release(
     node: &str,
     fence: u64,

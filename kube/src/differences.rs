@@ -1,11 +1,13 @@
-//! Tells the differences between Kubernetes and ipamd that last from those that pass.
+//! Tracks how long each difference between Kubernetes and ipamd has existed, so that a controller acts only on lasting
+//! differences.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// When each current difference was first seen, and the grace period.
+/// Finds the differences between Kubernetes and ipamd that last for a grace period. Holds the time at which each
+/// current difference was first seen, and the length of that period.
 #[derive(Debug)]
 pub(crate) struct DifferenceTracker<T>(BTreeMap<T, Instant>, Duration);
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
-/// A text file, without the white space around it.
+/// Reads a text file, and trims leading and trailing white space.
 pub(crate) fn read_trimmed_file(path: &Path) -> Result<String> {
     let text = fs::read_to_string(path);
     let text = text.with_context(|| format!("cannot read {}", path.display()))?;

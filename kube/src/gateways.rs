@@ -1,7 +1,8 @@
-//! Keeps the gateways that hosts report after a reinstallation or a restore.
+//! Protects the gateways that running pods use, as their hosts report them after a reinstallation or a restore.
 //!
-//! 1. A reinstalled pod network has only guessed its gateway. While its pool is closed, it takes that of its pods.
-//! 2. Any other reported gateway is reserved as a former one, and so is the broadcast address of a narrower subnet.
+//! 1. After a reinstallation, the pod network's pool has only a guessed gateway. While the pool is closed, it takes
+//!    over the gateway that its pods use.
+//! 2. Any other reported gateway is reserved as a former address, and so is the broadcast address of a narrower subnet.
 
 use anyhow::{Context, Result};
 use api::problem::Code;
@@ -15,7 +16,8 @@ use serde_json::json;
 use crate::ipamd::{self, ignore_error_code};
 use crate::log::log_to_stderr;
 
-/// Returns true if a gateway has moved, which may resolve conflicts.
+/// Adopts or reserves the gateways that hosts have reported. Returns true if a pool's gateway has moved, which may
+/// resolve conflicts.
 pub(crate) async fn keep_reported_gateways(
     client: &Client,
     tenant: &Name,
@@ -32,7 +34,8 @@ pub(crate) async fn keep_reported_gateways(
     for used in reported.chunk_by(|one, other| one.pool == other.pool) {
         let shown = client.pool_show(tenant, &used[0].pool).await;
         let pool = match shown {
-            // The host reports a missing pool as a conflict.
+            // Skip a pool that ipamd refuses to show. If the pool is missing, the host itself reports that as a
+            // conflict.
             Err(client::Error::Refused(problem)) if !problem.retryable => continue,
             shown => shown?.body,
         };
@@ -73,7 +76,8 @@ async fn adopt_gateway(
         };
         let patch = json!({"gateway": gateway, "reclaim": [old]});
         let edited = client.pool_edit(tenant, &pool.name, &patch, None).await;
-        // A pool that would not keep the old gateway has nothing to reclaim.
+        // ipamd refuses `reclaim` if the pool would not keep the old gateway reserved. There is then nothing to
+        // reclaim, so repeat the edit without it.
         if ignore_error_code(edited, Code::InvalidField)?.is_none() {
             let patch = json!({"gateway": gateway});
             client.pool_edit(tenant, &pool.name, &patch, None).await?;
@@ -84,7 +88,7 @@ async fn adopt_gateway(
         ));
         Ok(true)
     };
-    // The parent first, since a new block copies its gateway.
+    // Change the parent pool before its blocks, because a new block copies the parent's gateway.
     let mut has_moved = adopt(pool).await?;
     let filter = Filter::new().by("parent", pool.name.as_str());
     for block in ipamd::list_node_blocks(client, tenant, filter).await? {
@@ -93,7 +97,8 @@ async fn adopt_gateway(
     Ok(has_moved)
 }
 
-/// Reserves an address in the space of `origin`, unless it is reserved already or lies in no pool.
+/// Reserves a former gateway or broadcast address in a pool of the same space as the pool `origin`. Does nothing if the
+/// address is already reserved or lies in no pool.
 async fn reserve(
     client: &Client,
     tenant: &Name,
@@ -114,7 +119,9 @@ async fn reserve(
                 one.gateway == Some(address) || (!is_gateway && one.subnet.0.last() == address)
             })
     });
-    // A former gateway reaches into the hosts' blocks, which come and go. Another exclusion would prevent a block.
+    // Choose the pools that may reserve the address. A former gateway goes to a pool that is not a host's block: blocks
+    // come and go, and the parent's reservation also applies inside them. A broadcast address goes only to a pool with
+    // `usableOnly`, because in a parent pool it would prevent the block around it.
     let fitting = pools.iter().filter(|pool| {
         if is_gateway {
             pool.keep_empty_seconds.is_none()

@@ -1,6 +1,8 @@
-//! The probe of the controllers. It uses a file, because on the host network a port could be taken.
+//! The health probe of the controllers: each round writes a file, and `ipam-kube probe` checks the file's age. It uses
+//! a file because, on the host network, a port could already be taken.
 //!
-//! A failed round counts too. A restart would not bring ipamd back, and Helm waits for readiness before its hook grants access.
+//! A failed round writes the file too. Restarting the controller would not bring ipamd back, and Helm waits for
+//! readiness before its hook grants the controller access.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,7 +10,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-/// Longer than the first round in a large cluster.
+/// The age of the heartbeat file at which the probe fails. It must be longer than a controller's first round in a large
+/// cluster.
 const HEARTBEAT_AGE_MAX: Duration = Duration::from_mins(5);
 
 #[derive(Debug, clap::Args)]

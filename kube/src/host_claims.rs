@@ -21,7 +21,8 @@ pub(crate) async fn list_host_and_sticky_claims(
     node: &str,
 ) -> Result<Vec<Claim>> {
     let mut claims = Vec::new();
-    // The plugin refuses to run under a name that ipamd does not accept.
+    // Skip a Node whose name ipamd does not accept. It has no claims, because the CNI plugin refuses to run under such
+    // a name.
     if Name::new(node).is_ok() {
         for owner in BTreeSet::from([node, "pod"]) {
             let filter = Filter::new().by("ownerPrefix", owner);
@@ -65,7 +66,8 @@ pub(crate) async fn release_claims(
             let revision = Some(block.status.revision);
             match client.pool_delete(tenant, &block.name, revision).await {
                 Ok(_) => deleted += 1,
-                // With `keepEmptySeconds` it returns by itself once it is empty.
+                // Only log the refusal. A host's block has `keepEmptySeconds`, so it returns to its parent pool by
+                // itself once it is empty.
                 Err(client::Error::Refused(problem)) => {
                     log::log_to_stderr(&format!("cannot delete block {}: {problem}", block.name));
                 }

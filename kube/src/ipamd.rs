@@ -68,7 +68,8 @@ impl ConnectionFlags {
     }
 }
 
-/// A client with linearizable reads: a partitioned node must not return stale blocks.
+/// Builds an ipamd client. Its reads are linearizable, because a partitioned ipamd node must not return an outdated
+/// list of blocks.
 pub(crate) fn connect(endpoints: &[String], (token, ca): Credentials) -> Result<Client> {
     let options = Options {
         token,
@@ -100,7 +101,8 @@ pub(crate) fn ignore_error_code<T>(
     }
 }
 
-/// Starts a roll call, unless the state version has none. Such a cluster was upgraded, and not reinstalled.
+/// Starts a roll call, in which the tenant's pools stay closed until the hosts have reported their pods' addresses.
+/// Does nothing if the cluster's state version has no roll calls: such a cluster was upgraded, not reinstalled.
 pub(crate) async fn start_roll_call(client: &Client, tenant: &Name) -> Result<()> {
     if client
         .tenant_recovery_show(tenant)
@@ -114,7 +116,8 @@ pub(crate) async fn start_roll_call(client: &Client, tenant: &Name) -> Result<()
     Ok(())
 }
 
-/// The pools that match and were carved by `nodeBlock`, which sets an owner and `keepEmptySeconds`.
+/// Lists the per-host blocks among the pools that match `filter`. It recognizes them by the owner and
+/// `keepEmptySeconds` that `nodeBlock` sets.
 pub(crate) async fn list_node_blocks(
     client: &Client,
     tenant: &Name,
@@ -128,7 +131,7 @@ pub(crate) async fn list_node_blocks(
     Ok(pools)
 }
 
-/// Lists the claims that match, and keeps only what `keep` makes of them.
+/// Lists the claims that match `filter`, and maps each with `keep`. Drops the claims for which `keep` returns `None`.
 pub(crate) async fn list_claims<T>(
     client: &Client,
     tenant: &Name,

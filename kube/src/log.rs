@@ -1,19 +1,19 @@
-//! The log, on standard error.
+//! Writes the log to standard error, and keeps a loop from logging the same problem in every round.
 
 use std::collections::BTreeSet;
 use std::io::Write;
 
 pub(crate) fn log_to_stderr(text: &str) {
-    // A closed standard error must not stop the process.
+    // Ignore a write error, because a closed standard error must not stop the process.
     drop(writeln!(std::io::stderr().lock(), "{text}"));
 }
 
-/// The problems of a loop. Each is logged once when it appears, and not in every round.
+/// The current problems of a loop, remembered so that each is logged once when it appears and not in every round.
 #[derive(Debug, Default)]
 pub(crate) struct LoggedProblems(BTreeSet<String>);
 
 impl LoggedProblems {
-    /// Replaces the current problems, and returns the new ones.
+    /// Replaces the current problems, and logs and returns the new ones.
     pub(crate) fn replace_and_return_new(
         &mut self,
         problems: impl IntoIterator<Item = String>,

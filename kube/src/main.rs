@@ -49,7 +49,8 @@ enum CliCommand {
     Setup(setup::SetupArguments),
     /// Copy the labels of this host's Node for ipam-cni and, with --pool, keep a route to the blocks of every other Kubernetes node
     Agent(agent::AgentArguments),
-    /// Release the addresses and blocks of Kubernetes nodes that were deleted, and hold those of running pods
+    /// Release the addresses and blocks of deleted Kubernetes nodes, and make sure that the addresses of running pods
+    /// have claims
     Controller(controller::ControllerArguments),
     /// Give each Node its spec.podCIDRs from ipamd, in place of kube-controller-manager
     NodeCidrs(node_cidrs::NodeCidrArguments),
@@ -76,7 +77,8 @@ async fn main() -> ExitCode {
     }
 }
 
-/// The first process of a container has no default signal handlers.
+/// Runs the subcommand until it ends or SIGTERM arrives. The signal needs an explicit handler, because the first
+/// process of a container has no default handlers.
 async fn run_until_signal(command: CliCommand) -> Result<()> {
     let is_job = matches!(command, CliCommand::Secrets(_) | CliCommand::Setup(_));
     let mut terminate = signal(SignalKind::terminate())?;

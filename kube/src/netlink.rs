@@ -9,7 +9,8 @@ use std::os::fd::OwnedFd;
 use ipam_types::prefix::Prefix;
 use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketType};
 
-/// Not assigned in `linux/rtnetlink.h` or iproute2's `rt_protos`.
+/// The routing protocol number that marks the routes that this agent adds. It is not assigned in `linux/rtnetlink.h` or
+/// iproute2's `rt_protos`.
 const ROUTE_PROTOCOL_ID: u8 = 173;
 
 // From `linux/netlink.h` and `linux/rtnetlink.h`.
@@ -47,7 +48,7 @@ pub(crate) struct Route {
 pub(crate) struct ForeignRoute {
     pub(crate) destination: Prefix,
     pub(crate) has_gateway: bool,
-    /// The kernel added it for the subnet of an interface's address.
+    /// Whether the kernel added the route for the subnet of an interface's address.
     pub(crate) is_of_interface: bool,
 }
 
@@ -65,7 +66,7 @@ pub(crate) fn list_routes() -> io::Result<Vec<Route>> {
     Ok(own.collect())
 }
 
-/// All others, except default routes.
+/// Lists the routes of the main table that `add_route` did not make, except default routes.
 pub(crate) fn list_foreign_routes() -> io::Result<Vec<ForeignRoute>> {
     let foreign = dump_routes()?.filter_map(|route| match route {
         ListedRoute::Own(_) => None,
@@ -80,14 +81,15 @@ fn dump_routes() -> io::Result<impl Iterator<Item = ListedRoute>> {
     Ok(messages.into_iter().filter_map(|body| decode_route(&body)))
 }
 
-/// Fails with `AlreadyExists` if the destination has a route, and `NetworkUnreachable` or `HostUnreachable` if the gateway
-/// is not on a link.
+/// Adds a route to the main table. Fails with `AlreadyExists` if the destination has a route, and with
+/// `NetworkUnreachable` or `HostUnreachable` if the gateway is not on a link.
 pub(crate) fn add_route(route: Route) -> io::Result<()> {
     let flags = NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL;
     send_netlink_request(RTM_NEWROUTE, flags, &encode_route(route)).map(drop)
 }
 
-/// The kernel deletes it only if the protocol matches.
+/// Deletes a route that `add_route` made. The kernel checks the protocol number, so another program's route is never
+/// deleted.
 pub(crate) fn delete_route(route: Route) -> io::Result<()> {
     send_netlink_request(RTM_DELROUTE, NLM_F_ACK, &encode_route(route)).map(drop)
 }
@@ -162,7 +164,8 @@ fn decode_route(body: &[u8]) -> Option<ListedRoute> {
 
 /// Sends one request on a new socket, and returns the bodies of the answers before the final one.
 fn send_netlink_request(kind: u16, flags: u16, body: &[u8]) -> io::Result<Vec<Vec<u8>>> {
-    // The protocol NETLINK_ROUTE is 0, and an unconnected socket sends to the kernel.
+    // Pass no protocol and do not connect: the default protocol 0 is NETLINK_ROUTE, and an unconnected socket sends to
+    // the kernel.
     let socket: OwnedFd = net::socket(AddressFamily::NETLINK, SocketType::RAW, None)?;
     let header_bytes = usize::from(NLMSGHDR_BYTES);
     let size = u32::try_from(header_bytes + body.len()).map_err(io::Error::other)?;
@@ -174,7 +177,7 @@ fn send_netlink_request(kind: u16, flags: u16, body: &[u8]) -> io::Result<Vec<Ve
     net::send(&socket, &request, SendFlags::empty())?;
 
     let malformed = || io::Error::other("malformed netlink message");
-    // The kernel sends at most 32 KiB at once.
+    // A buffer of 64 KiB is enough, because the kernel sends at most 32 KiB at once.
     let (mut bodies, mut buffer) = (Vec::new(), vec![0; 64 << 10]);
     loop {
         let (received, _) = net::recv(&socket, &mut buffer[..], RecvFlags::empty())?;

@@ -21,7 +21,7 @@ use crate::log::{LoggedProblems, log_to_stderr};
 
 /// The kernel's boot ID, which is the same in all containers of a host.
 const BOOT_ID_FILE: &str = "/proc/sys/kernel/random/boot_id";
-/// How long a dead connection can hide a change of the labels.
+/// How often the watch of the Node is renewed. That is how long a dead connection can hide a change of the labels.
 const WATCH_RENEWAL_SECONDS: u32 = 60;
 /// How soon a failed write is repeated, and a file that was edited or deleted is written again.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(10);

@@ -1,8 +1,8 @@
-//! Finds another CNI in the range of the pod network, by the routes of this host.
+//! Detects, from this host's routes, whether another CNI plugin uses the range of the pod network.
 //!
-//! The Kubernetes API cannot show one. Nodes have pod CIDRs that no CNI uses, and after a reinstallation the pods in the range
-//! are ipamd's own. But a CNI routes its subnets to a bridge, a tunnel or other hosts, whereas the pod network has only
-//! routes to single pods and those of its agent.
+//! The Kubernetes API cannot show that: Nodes may have pod CIDRs that no CNI uses, and after a reinstallation the pods
+//! in the range are ipamd's own. But another CNI routes its subnets to a bridge, a tunnel or other hosts, whereas
+//! ipamd's pod network has only routes to single pods and the routes that its agent adds.
 
 use anyhow::{Context, Result, bail};
 use ipam_types::prefix::Prefix;
@@ -20,7 +20,8 @@ pub(crate) struct OtherCniFlags {
 }
 
 impl OtherCniFlags {
-    /// The `installed` ranges are not checked again, so that an upgrade stays possible.
+    /// With `--refuse-other-cni`, fails if this host has a route of another CNI in `cidrs`. The `installed` ranges are
+    /// not checked again, so that an upgrade stays possible.
     pub(crate) fn check(&self, cidrs: &[Prefix], installed: &[Prefix]) -> Result<()> {
         if !self.refuse_other_cni {
             return Ok(());

@@ -1,10 +1,10 @@
-//! Compares the Pod IPs in the API server with ipamd's claims, for the pods that no CNI agent speaks for: those of a
-//! former CNI, and those of a silent host.
+//! Compares the Pod IPs in the API server with ipamd's claims. This covers the pods that no CNI agent reports: the pods
+//! of a former CNI, and those on a host whose agent is silent.
 //!
 //! 1. It acts only on a difference that has lasted longer than an agent needs to remove it.
 //! 2. It claims an unknown address for its pod, and releases only such claims, once the pod has lost the address.
-//! 3. It opens a closed pool when every pod's address is held for that pod. A host that does not answer the roll call
-//!    delays that, and prevents it if it has pods and no other host knows their gateway.
+//! 3. It opens a closed pool when every pod's address has a claim for that pod. A host that does not answer the roll
+//!    call delays the opening, and prevents it if the host has pods and no other host knows their gateway.
 //! 4. It does nothing during the recovery after a restore, which an operator ends.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,9 +29,11 @@ use crate::kubernetes::{
 use crate::log::{self, LoggedProblems};
 use crate::pod_pool;
 
-/// An agent compares its pods with ipamd once a minute.
+/// How long a difference between the Pod IPs and the claims must last before the audit acts on it. This lets the host's
+/// agent act first, which compares its pods with ipamd once a minute.
 const DIFFERENCE_GRACE_PERIOD: Duration = Duration::from_secs(75);
-/// Time for the agents to claim addresses that the API server does not show yet. They retry every ten seconds.
+/// The minimum time for which the audit leaves a pool closed. The agents, which retry every ten seconds, need it to
+/// claim addresses that the API server does not show yet.
 const POOL_REOPEN_DELAY_MIN: Duration = Duration::from_secs(20);
 const OPEN_POOL_AUDIT_INTERVAL: Duration = Duration::from_mins(1);
 
@@ -46,7 +48,7 @@ pub(crate) struct AuditedPool {
 #[derive(Clone, Copy)]
 pub(crate) struct AuditedCluster<'a> {
     pub(crate) kubernetes: &'a KubernetesClient,
-    /// The pods of any other Node have ended.
+    /// The Nodes that exist. A pod on any other Node counts as ended.
     pub(crate) nodes: &'a Objects<Node>,
     pub(crate) pods: &'a Watched<Pod>,
 }
@@ -56,22 +58,24 @@ pub(crate) struct AuditedCluster<'a> {
 pub(crate) struct PodAudit {
     pool: AuditedPool,
     next_run_at: Instant,
-    /// The revision of the pool whose subnet the blocks have.
+    /// The pool's revision when its blocks last got the pool's subnet, which may have grown. 0 if that has yet to
+    /// succeed.
     widened_revision: u64,
     closed_since: Option<Instant>,
     logged_wait_reasons: LoggedProblems,
     unclaimed: DifferenceTracker<PodAddress>,
     obsolete: DifferenceTracker<(Name, u64)>,
-    /// The addresses that could not be claimed: the Node, and a message.
+    /// The Pod IPs that could not be claimed, each as the name of the pod's Node and a message.
     pub(crate) conflicts: Vec<(String, String)>,
 }
 
-/// The fields of a claim that are compared.
+/// The fields of a claim that the audit compares with the Pod IPs.
 #[derive(Debug)]
 struct PodClaim {
     name: Name,
     generation: u64,
-    /// The address, the namespace and the pod. A static pod's UID differs between the kubelet and the API server.
+    /// The claim's address, and its pod's namespace and name. The pod's UID is not compared, because a static pod's UID
+    /// differs between the kubelet and the API server.
     key: (IpAddr, String, String),
     is_adopted: bool,
 }
@@ -102,7 +106,8 @@ impl PodAudit {
         self.closed_since.is_some()
     }
 
-    /// Compares if the pool is closed, or a comparison is due.
+    /// Compares the Pod IPs with the pool's claims, and corrects lasting differences. Does so on every call while the
+    /// pool is closed, and otherwise at most once a minute.
     pub(crate) async fn run_if_due(
         &mut self,
         cluster: AuditedCluster<'_>,
@@ -127,7 +132,8 @@ impl PodAudit {
         if !pool.is_closed() && now < self.next_run_at {
             return Ok(());
         }
-        // A watch that lags must not open the pool.
+        // For a closed pool, list the Pods with a consistent read, because the pool must not be opened on the basis of
+        // a watch that lags.
         let pods = if pool.is_closed() {
             cluster.pods.listed().await?
         } else {
@@ -147,7 +153,8 @@ impl PodAudit {
             PodClaim::from_claim_if_in_pool(claim, &pool)
         });
         let (unheld, obsolete) = diff_pods_and_claims(pods, &claims.await?);
-        // The lists of a large cluster are expensive.
+        // Schedule the next audit at least 20 times as far ahead as this one took, because listing the Pods and claims
+        // of a large cluster is expensive.
         self.next_run_at = now + OPEN_POOL_AUDIT_INTERVAL.max(now.elapsed() * 20);
 
         for (name, generation) in self.obsolete.persistent_differences(obsolete, now) {
@@ -216,7 +223,8 @@ impl PodAudit {
         let family = if pod.address.is_ipv4() { 4 } else { 6 };
         let mut claim = ClaimCreate {
             name: Some(format!("pod.{}.{family}", pod.uid)),
-            // The agent lists this prefix, and so finds the claim if it returns.
+            // Start the owner with `HOST/NETWORK`. The host's agent lists the claims with this prefix, and so finds
+            // this claim if the agent comes back.
             owner: Some(format!("{}/{POD_NETWORK_NAME}/{}", pod.node, pod.uid)),
             labels: Labels::from([
                 (POD_IP_LABEL, "true"),
@@ -239,7 +247,8 @@ impl PodAudit {
             Err(client::Error::Refused(problem)) => problem,
             result => return result.map(drop),
         };
-        // A former CNI may have divided the range differently, so the address can lie in another host's block.
+        // If the address lies in another host's block, claim it from that block. A former CNI may have divided the
+        // range among the hosts differently.
         let held = problem.held();
         let block = held.filter(|held| held.cidr.0.contains_address(pod.address));
         let Some(block) = block.and_then(|held| held.child) else {
@@ -271,7 +280,8 @@ fn is_in_pool(pool: &Pool, address: IpAddr) -> bool {
     cidrs.any(|cidr| cidr.0.contains_address(address))
 }
 
-/// The addresses that are not held for their pods, and the adopted claims that have no pod.
+/// Returns the Pod IPs that have no claim for their pod, and the name and generation of each claim that the audit
+/// created and whose pod no longer has the address.
 fn diff_pods_and_claims(
     mut pods: Vec<PodAddress>,
     claims: &[PodClaim],

@@ -62,7 +62,8 @@ impl<'a> PodPool<'a> {
         Ok(resized.map(PodPoolChange::Resize))
     }
 
-    /// No pod has an address in a pool that was created open, so it need not wait for the roll call.
+    /// Opens a new pool immediately during a roll call, if the change was `CreateOpen`. No pod has an address in such a
+    /// pool, so it need not wait for the hosts' reports.
     pub(crate) async fn skip_roll_call(
         &self,
         client: &Client,
@@ -75,14 +76,14 @@ impl<'a> PodPool<'a> {
         Ok(())
     }
 
-    /// Returns a line for the log.
+    /// Creates or resizes the pool, and returns a line for the log.
     pub(crate) async fn apply(&self, client: &Client, change: &PodPoolChange) -> Result<String> {
         let Self { tenant, name, cidr } = self;
         let pool = PoolCreate {
             name: name.to_string(),
             cidrs: vec![cidr.to_string().as_str().into()],
-            // Blocks inherit the subnet. `ptp` masquerades only traffic that leaves a pod's subnet, so traffic between pods
-            // keeps its source address.
+            // Make the whole range the subnet, which the hosts' blocks inherit. `ptp` masquerades only traffic that
+            // leaves a pod's subnet, so traffic between pods keeps its source address.
             subnet: Some(cidr.to_string()),
             gateway: Some("first".to_owned()),
             ..PoolCreate::default()

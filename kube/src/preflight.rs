@@ -22,10 +22,10 @@ pub(crate) struct PreflightFlags {
     /// Check the other flags against the installation, then let the admission policy accept objects with these values
     #[arg(long, value_name = "VALUES", requires = "endpoints")]
     approve: Option<String>,
-    /// URLs of ipamd, separated by commas. It is asked only if nodes go or a range changes
+    /// URLs of ipamd, separated by commas. They are used only if ipamd nodes are removed or a range changes
     #[arg(long, value_name = "URL", value_delimiter = ',', requires = "approve")]
     endpoints: Vec<String>,
-    /// The number of pods of the stateful set
+    /// The number of pods that ipamd's stateful set will have
     #[arg(long, value_name = "COUNT", requires = "approve")]
     replicas: Option<u64>,
     /// The data directory on --hosts
@@ -42,7 +42,8 @@ pub(crate) struct Preflight<'a> {
 }
 
 impl Preflight<'_> {
-    /// Changes nothing. Without the pod network, `hosts` and `cidrs` are empty.
+    /// Fails if the new values would harm the existing installation. Changes nothing. `hosts` and `cidrs` are empty if
+    /// ipamd does not provide the pod network.
     pub(crate) async fn check(&self, hosts: &[IpAddr], cidrs: &[Prefix]) -> Result<()> {
         let Self { flags, kubernetes } = self;
         if flags.approve.is_none() {
@@ -74,7 +75,8 @@ impl Preflight<'_> {
         Ok(())
     }
 
-    /// A first installation has no Service yet, and needs no approval.
+    /// Records the checked values in an annotation of the Service `ipamd`, so that the admission policy accepts them. A
+    /// first installation has no Service yet, and needs no approval.
     pub(crate) async fn approve(&self) -> Result<()> {
         if let Some(values) = &self.flags.approve
             && let Some(mut service) = self.kubernetes.get::<Service>("ipamd").await?
@@ -131,7 +133,8 @@ impl Preflight<'_> {
         checked
             .await
             .context("podNetwork.hosts cannot be shortened")?;
-        // A majority is replaced only if it is lost, before a restore.
+        // Refuse to replace a majority of the hosts while any replaced host still has a Node. Replacing a majority is
+        // right only before a restore, when those hosts are lost.
         let nodes = self.kubernetes.nodes().await?;
         let mut addresses = nodes.into_iter().flat_map(|node| node.internal_addresses);
         if let Some(host) = addresses.find(|one| id_of(one).is_some() && !hosts.contains(one)) {
@@ -143,7 +146,8 @@ impl Preflight<'_> {
         Ok(())
     }
 
-    /// Node IDs count from 1, and the nodes with the highest ones go.
+    /// Fails if going from `installed` to `wanted` ipamd nodes would stop a node that is still a member. Node IDs count
+    /// from 1, and the nodes with the highest IDs are stopped.
     async fn check_members(&self, installed: u64, wanted: u64) -> Result<()> {
         if wanted >= installed {
             return Ok(());
@@ -165,7 +169,8 @@ impl Preflight<'_> {
         let Some(tenant) = self.flags.tenant.as_ref().filter(|_| installed != cidrs) else {
             return Ok(());
         };
-        // Without this record, no pool was created yet, and ipamd may never have started.
+        // Check the new ranges with a dry run only if the tenant was recorded. Without that record no pool exists yet,
+        // and ipamd may never have started.
         if recorded_tenant(self.kubernetes).await?.is_some() {
             let (client, pool) = (self.client().await?, ipamd::parse_name("pods")?);
             plan_pools(self.kubernetes, &client, tenant, &pool, cidrs, &[]).await?;
@@ -173,7 +178,8 @@ impl Preflight<'_> {
         Ok(())
     }
 
-    /// The hook cannot mount these Secrets, since it creates them.
+    /// Builds an ipamd client from the token and the CA in their Secrets. It reads them through the API, because the
+    /// hook cannot mount Secrets that it creates itself.
     async fn client(&self) -> Result<Client> {
         let read = async |name: &str, key: &str| {
             let secret = self.kubernetes.get(name).await?;

@@ -14,7 +14,8 @@ use ipam_types::name::Name;
 
 use crate::kubernetes::{Node, PodSightings};
 
-/// By Node: its UID and boot ID, and ipamd's revision when they were last seen to change, or 0.
+/// Maps each Node's name to its `UID/BOOT_ID`, and to ipamd's revision when that value was last seen to change. The
+/// revision is 0 if no change has been seen.
 pub(crate) type NodeBoots = BTreeMap<String, (String, u64)>;
 
 pub(crate) fn record_boots<'a>(
@@ -32,7 +33,8 @@ pub(crate) fn record_boots<'a>(
     }
 }
 
-/// The claims of a Node's other installations, each with the reason to keep it, if any. `fence` is from [`NodeBoots`].
+/// Returns the claims of the host's other installations, each with the reason to keep it, or `None` if it can be
+/// released. `fence` is the Node's revision in [`NodeBoots`].
 pub(crate) fn judge_claims<'a>(
     node: &str,
     other_ids: &[Name],

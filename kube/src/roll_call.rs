@@ -1,7 +1,10 @@
-//! Decides whom the roll call after an installation waits for. It does no I/O.
+//! Decides which Nodes the roll call waits for. In the roll call after an installation, pools stay closed until the
+//! hosts have reported their pods' addresses. This module does no I/O.
 //!
-//! 1. It waits for every Node, however long: nothing else knows the addresses of a secondary network.
-//! 2. A first installation does not wait for a Node that is down. It is the first if every host that has answered says so.
+//! 1. The roll call waits for every Node, however long that takes: nothing else knows the addresses of a secondary
+//!    network.
+//! 2. A first installation does not wait for a Node that is down. An installation counts as the first if every host
+//!    that has answered says so.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +13,7 @@ use ipam_types::name::Name;
 
 use crate::kubernetes::Node;
 
-/// The Nodes that have yet to answer. None unless a roll call runs.
+/// Returns the names of the Nodes that have yet to answer the roll call. The set is empty if no roll call is running.
 pub(crate) fn awaited_nodes(
     reports: &TenantRecovery,
     nodes: &BTreeMap<String, Node>,

@@ -18,7 +18,7 @@ pub(crate) struct RoutingSnapshot<'a> {
     pub(crate) own_node: &'a str,
     pub(crate) enabled: bool,
     pub(crate) pool_cidrs: &'a [Prefix],
-    /// Each block with the name of its Node.
+    /// The pool's per-host blocks, each with the name of the Node that owns it.
     pub(crate) blocks: &'a BTreeMap<Prefix, String>,
     pub(crate) knows_all_blocks: bool,
     pub(crate) nodes: &'a BTreeMap<String, Node>,
@@ -64,7 +64,7 @@ impl RoutingSnapshot<'_> {
     pub(crate) fn unroutable_blocks(&self) -> impl Iterator<Item = (&Prefix, &String)> {
         self.blocks.iter().filter(|(block, owner)| {
             let node = self.nodes.get(*owner).filter(|_| self.enabled);
-            // A Node that has just registered has no address at all.
+            // Do not report a Node that has no address at all, as is normal just after it has registered.
             node.is_some_and(|node| !node.internal_addresses.is_empty())
                 && self.gateway_to(**block, owner).is_none()
         })

@@ -40,7 +40,7 @@ pub(crate) struct SecretsArguments {
     /// Create the Service ipamd-hosts, put its address into the certificate, and its URL into the config map ipamd-hosts
     #[arg(long)]
     service: bool,
-    /// The address of that Service [default: Kubernetes chooses one]
+    /// The address of the Service ipamd-hosts [default: Kubernetes chooses one]
     #[arg(long, value_name = "IP", requires = "service")]
     service_address: Option<IpAddr>,
     /// Copy the CA and the names of the API server's front proxy to the config map ipamd-front-proxy
@@ -64,7 +64,8 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
     }
     let token_name = "ipamd-first-token";
     let has_token = kubernetes.get::<Secret>(token_name).await?.is_some();
-    // Later a host may be away, and an upgrade must still be possible.
+    // Check the hosts only on the first installation, when no token exists yet. Later a host may be absent, and an
+    // upgrade must still be possible.
     if !has_token && !arguments.hosts.is_empty() {
         require_hosts_are_nodes(&kubernetes, &arguments.hosts).await?;
     }
@@ -86,9 +87,10 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
     preflight
         .check(&arguments.hosts, &arguments.pod_cidr)
         .await?;
-    // Last, so that nobody removes a CNI for a change that is refused anyway.
+    // Check for another CNI last, so that nobody removes a CNI for a change that another check refuses anyway.
     if !arguments.pod_cidr.is_empty() {
-        // `kubectl apply` creates the config map of a first installation before this hook has run.
+        // Ignore the config map on a first installation, when no token exists yet. `kubectl apply` creates it before
+        // this hook has run, so its ranges are not really installed.
         let members = kubernetes.get("ipamd-members").await?.filter(|_| has_token);
         let installed = members.as_ref().map_or_default(installed_ranges);
         arguments.other_cni.check(&arguments.pod_cidr, &installed)?;
@@ -110,14 +112,16 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
     preflight.approve().await
 }
 
-/// ipamd finds its node ID in a file that is named as Kubernetes writes the host's address.
+/// Parses a host's address, and requires the canonical form. ipamd finds its node ID in a file that is named after the
+/// address as Kubernetes writes it.
 fn parse_canonical_address(text: &str) -> Result<IpAddr> {
     let address: IpAddr = text.parse()?;
     ensure!(address.to_string() == text, "write it as {address}");
     Ok(address)
 }
 
-/// A pod can mount only the config maps of its own namespace.
+/// Copies the CA and the allowed names of the API server's front proxy to the config map `ipamd-front-proxy`. The
+/// original is in `kube-system`, and a pod can mount only the config maps of its own namespace.
 async fn copy_front_proxy_config(kubernetes: &KubernetesClient) -> Result<()> {
     let config = kubernetes.front_proxy_config().await?.unwrap_or_default();
     let ca = config_value(&config, "requestheader-client-ca-file").context(
@@ -126,7 +130,7 @@ async fn copy_front_proxy_config(kubernetes: &KubernetesClient) -> Result<()> {
     let names = config_value(&config, "requestheader-allowed-names").unwrap_or("null");
     let names: Option<Vec<String>> =
         serde_json::from_str(names).context("reading requestheader-allowed-names")?;
-    // Kubernetes accepts any name if it lists none.
+    // Write `*` for an empty list, because Kubernetes then accepts any name.
     let names = names
         .filter(|names| !names.is_empty())
         .map_or_else(|| "*".to_owned(), |names| names.join(","));
@@ -137,7 +141,7 @@ async fn copy_front_proxy_config(kubernetes: &KubernetesClient) -> Result<()> {
 
 async fn require_hosts_are_nodes(kubernetes: &KubernetesClient, hosts: &[IpAddr]) -> Result<()> {
     let nodes = kubernetes.nodes().await?;
-    // A pod learns only the first address of its host.
+    // Compare only each Node's first address, because a pod learns only that address of its host.
     let addresses: Vec<IpAddr> = nodes
         .iter()
         .filter_map(|node| node.internal_addresses.first().copied())
@@ -150,7 +154,8 @@ async fn require_hosts_are_nodes(kubernetes: &KubernetesClient, hosts: &[IpAddr]
     Ok(())
 }
 
-/// Hosts cannot resolve the names of Services, so the address must be known before the certificate is issued. Returns it.
+/// Creates the Service `ipamd-hosts` if it is missing, saves its URL in a config map, and returns its cluster IP. Hosts
+/// cannot resolve the names of Services, so the certificate must include that address.
 async fn ensure_hosts_service(
     kubernetes: &KubernetesClient,
     arguments: &SecretsArguments,

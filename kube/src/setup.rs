@@ -21,9 +21,11 @@ use crate::pod_pool::{PodPool, PodPoolChange};
 
 /// The `ConfigMap` that records that the tenant was created.
 pub(crate) const TENANT_CREATED_CONFIG_MAP: &str = "ipamd-tenant";
-/// A new cluster accepts its first token about a second after it has formed.
+/// How long the hook retries while ipamd rejects the first token. A new cluster accepts that token only about a second
+/// after it has formed.
 const FIRST_TOKEN_WAIT_MAX: Duration = Duration::from_secs(20);
-/// Secondary networks should work when Helm returns, but a host that is down must not fail the installation.
+/// How long the hook waits for the hosts to answer the roll call. Secondary networks should work when Helm returns, but
+/// a host that is down must not fail the installation.
 const ROLL_CALL_WAIT_MAX: Duration = Duration::from_secs(45);
 const FIRST_TOKEN_REMEDY: &str = "ipamd rejects the token in Secret ipamd-first-token. It was revoked, or ipamd has the data of an earlier \
 installation, in podNetwork.dataDir on the hosts or in its volumes. To make the token valid and keep that data, run \
@@ -45,7 +47,7 @@ pub(crate) struct SetupArguments {
     /// Give the CNI plugin the role user, which sticky addresses need
     #[arg(long, requires = "cni")]
     sticky: bool,
-    /// The pool of the pod network. That for IPv6 is NAME-6
+    /// The pool of the pod network. The IPv6 pool is called NAME-6
     #[arg(long, value_name = "NAME", requires_all = ["cni", "cidr"], value_parser = ipamd::parse_name)]
     pool: Option<Name>,
     /// Create or grow the pool of each of these CIDRs, one per family
@@ -69,13 +71,13 @@ pub(crate) struct SetupArguments {
     /// Let the service account ipamd-node-cidrs claim the pod CIDRs of the cluster with this name
     #[arg(long, value_name = "NAME", requires = "node_cidr_tenant", value_parser = ipamd::parse_name)]
     node_cidr_cluster: Option<Name>,
-    /// Create this tenant for them
+    /// Create this tenant for the pod CIDRs of --node-cidr-cluster
     #[arg(long, value_name = "NAME", requires = "node_cidr_cluster", value_parser = ipamd::parse_name)]
     node_cidr_tenant: Option<Name>,
     /// Let the service account ipamd-load-balancers claim addresses under this name
     #[arg(long, value_name = "NAME", requires = "load_balancer_tenant", value_parser = ipamd::parse_name)]
     load_balancer_cluster: Option<Name>,
-    /// Create this tenant for them
+    /// Create this tenant for the addresses of --load-balancer-cluster
     #[arg(long, value_name = "NAME", requires = "load_balancer_cluster", value_parser = ipamd::parse_name)]
     load_balancer_tenant: Option<Name>,
 }
@@ -84,7 +86,7 @@ pub(crate) async fn run_setup_hook(arguments: &SetupArguments) -> Result<()> {
     let kubernetes = KubernetesClient::new(&arguments.kubernetes)?;
     let (mut connection, mut problems) = (ReloadingClient::default(), LoggedProblems::default());
     let mut rejected_since = None;
-    // The Job's deadline ends the wait.
+    // Retry until ipamd is available. The loop has no time limit of its own, because the Job's deadline ends it.
     loop {
         let client = connection.client(&arguments.ipamd)?;
         let Err(error) = ensure_ipamd_objects(arguments, &kubernetes, client).await else {
@@ -112,7 +114,7 @@ async fn ensure_ipamd_objects(
     client: &Client,
 ) -> Result<()> {
     let tenant = &arguments.ipamd.tenant;
-    // Even with nothing to create, the hook ends only once the cluster serves.
+    // Send one request even if there is nothing to create, so that the hook ends only once ipamd serves requests.
     client.tenant_list(&client::Filter::new().limit(1)).await?;
     if arguments.cni {
         ensure_tenant(arguments, kubernetes, client).await?;
@@ -126,9 +128,10 @@ async fn ensure_ipamd_objects(
             make_pools: role == "node" && arguments.make_pools,
             ..role_in(role, tenant)
         };
-        // A host reads the other hosts' blocks for its routes, and the claims that were imported from whereabouts.
+        // Also give the agent the role `viewer`. It reads the other hosts' blocks for its routes, and the claims that
+        // were imported from whereabouts.
         let mut agent = vec![role("node"), role("viewer")];
-        // A sticky address belongs to its pod, not to a host.
+        // Sticky addresses need the role `user`, because such an address belongs to its pod and not to a host.
         agent.extend(arguments.sticky.then(|| role("user")));
         for (account, roles) in [("agent", agent), ("controller", vec![role("operator")])] {
             let name = format!("ipamd-{account}");
@@ -212,7 +215,8 @@ async fn create_tenant_if_missing(client: &Client, tenant: &Name) -> Result<()> 
     ignore_error_code(client.tenant_create(&request).await, Code::AlreadyExists).map(drop)
 }
 
-/// If they have none, ipamd has never heard of their pods. The API shows a single binding only to a dry run.
+/// Whether the agents' binding has an access role in the tenant. If not, ipamd has never heard of their pods. Reads the
+/// binding with a dry run of its deletion, because the API has no other way to show a single binding.
 async fn have_agents_access(client: &Client, tenant: &Name) -> Result<bool> {
     let name = ipamd::parse_name("ipamd-agent")?;
     let binding = client.with_dry_run().binding_delete(&name).await;
@@ -221,7 +225,8 @@ async fn have_agents_access(client: &Client, tenant: &Name) -> Result<bool> {
     Ok(roles.any(|role| role.tenant.is_some_and(|of| of.as_str() == tenant.as_str())))
 }
 
-/// Kubernetes' RBAC decides who may do what, so ipamd lets all of its users manage the tenant.
+/// Sets up the aggregated Kubernetes API: creates the tenant and a binding, and gives the CA to the `APIService`. The
+/// binding lets all users of Kubernetes manage the tenant, because Kubernetes' RBAC decides who may do what.
 async fn set_up_aggregation(
     arguments: &SetupArguments,
     kubernetes: &KubernetesClient,
@@ -249,7 +254,8 @@ async fn set_up_aggregation(
         .await
 }
 
-/// Creates the tenant only once: a second, empty one would hand out the addresses of running pods.
+/// Creates the CNI plugin's tenant on the first run, and later only checks that it still exists. A lost tenant is not
+/// created again, because an empty tenant would allocate the addresses of running pods a second time.
 async fn ensure_tenant(
     arguments: &SetupArguments,
     kubernetes: &KubernetesClient,
@@ -286,7 +292,7 @@ pub(crate) async fn recorded_tenant(kubernetes: &KubernetesClient) -> Result<Opt
     Ok(record.map(|map| config_value(&map, "tenant").unwrap_or_default().to_owned()))
 }
 
-/// Changes no pool unless each change passes a dry run.
+/// Creates or resizes the pools of the pod network. Changes no pool unless every change passes a dry run.
 async fn ensure_pools(
     arguments: &SetupArguments,
     kubernetes: &KubernetesClient,
@@ -344,7 +350,7 @@ async fn ensure_binding(
 
 async fn save_binding(client: &Client, binding: &BindingCreate) -> Result<()> {
     if ignore_error_code(client.binding_create(binding).await, Code::AlreadyExists)?.is_none() {
-        // It has other roles, and bindings cannot be edited.
+        // The binding exists with other roles. Delete it and create it again, because bindings cannot be edited.
         client
             .binding_delete(&ipamd::parse_name(&binding.name)?)
             .await?;
@@ -353,7 +359,8 @@ async fn save_binding(client: &Client, binding: &BindingCreate) -> Result<()> {
     Ok(())
 }
 
-/// A restore drops all tokens, so the Secret may hold one that is not valid.
+/// Makes sure that the Secret `ipamd-PURPOSE` has a valid token, and otherwise creates a token with `role`. An existing
+/// token is checked, because a restore drops all tokens.
 async fn ensure_token(
     arguments: &SetupArguments,
     kubernetes: &KubernetesClient,

@@ -68,7 +68,8 @@ pub(crate) async fn run_volume_command(command: &VolumeCommand) -> Result<()> {
     Ok(())
 }
 
-/// The names of backups sort by time.
+/// Returns the newest `.backup` file in a directory. That is the last by name, because the names of backups sort by
+/// time.
 fn newest_backup(directory: &Path) -> Result<PathBuf> {
     let entries = fs::read_dir(directory);
     let entries = entries.with_context(|| format!("cannot read {}", directory.display()))?;

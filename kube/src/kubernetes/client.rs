@@ -59,7 +59,7 @@ pub(crate) struct KubernetesClient {
     pub(crate) namespace: String,
 }
 
-/// A kind whose objects lie in a namespace.
+/// A Kubernetes resource type whose objects belong to a namespace.
 pub(crate) trait Namespaced:
     Resource<Scope = NamespaceResourceScope, DynamicType = ()>
     + Clone
@@ -90,7 +90,9 @@ impl KubernetesClient {
         config.root_cert = Some(ca.collect::<Result<_>>()?);
         config.root_cert_file = Some(file("ca.crt"));
         let (token_file, token) = (file("token"), read_trimmed_file(&file("token"))?);
-        // kube-rs sends the file as it is. One that ends with a newline was not written by a kubelet, so nothing renews it.
+        // Let kube-rs reload the token file only if the file has no surrounding white space, because kube-rs sends its
+        // content untrimmed. A file that ends with a newline was not written by a kubelet, so nothing renews it and
+        // reading it once is enough.
         if fs::read_to_string(&token_file)? == token {
             config.auth_info.token_file = Some(token_file.display().to_string());
         } else {
@@ -106,7 +108,8 @@ impl KubernetesClient {
         })
     }
 
-    /// A client for watches that the API server ends after this time.
+    /// Builds a client for watches that the API server ends after `duration`. Its read timeout is extended by that
+    /// time, because a watch may stay silent throughout.
     pub(super) fn for_watches(&self, duration: Duration) -> Result<kube::Client> {
         connect(&self.config, duration + REQUEST_SILENCE_MAX)
     }
@@ -122,12 +125,13 @@ impl KubernetesClient {
         issuer().context("the service account's token names no issuer")
     }
 
-    /// All Nodes, by a consistent read: one that is not listed did not exist at that moment.
+    /// Lists all Nodes with a consistent read, so a Node that is not listed did not exist at that moment.
     pub(crate) async fn nodes(&self) -> Result<Vec<Node>> {
         self.summaries(Node::FIELD_SELECTOR).await
     }
 
-    /// One Node, by a consistent read. It is a list, so that it needs no further permission.
+    /// Reads one Node with a consistent read. Uses a filtered list instead of a get, so that it needs no further RBAC
+    /// permission.
     pub(crate) async fn node(&self, name: &str) -> Result<Option<Node>> {
         let (mut found, selector) = (None, format!("metadata.name={name}"));
         self.list(&selector, |node| found = Some(Node::of(node)))
@@ -170,7 +174,8 @@ impl KubernetesClient {
         }
     }
 
-    /// The ranges of Services, those of `--service-cluster-ip-range` first. Kubernetes shows them from 1.33 on.
+    /// Lists the CIDRs of the Services' cluster IPs, starting with those of `--service-cluster-ip-range`. The list is
+    /// empty if the API server does not show them, which it does from Kubernetes 1.33 on.
     pub(crate) async fn service_cidrs(&self) -> Result<Vec<Prefix>> {
         let api = Api::<ServiceCIDR>::all(self.client.clone());
         let mut ranges = match api.list(&ListParams::default()).await {
@@ -185,7 +190,8 @@ impl KubernetesClient {
         Ok(texts.filter_map(|text| parse_cidr(&text)).collect())
     }
 
-    /// Returns the patched Node, or `None` if it has changed or is gone. The inner error is the API server's refusal.
+    /// Sets a Node's pod CIDRs. Returns the patched Node, or `None` if the Node has changed or is gone. The inner error
+    /// is the API server's refusal.
     pub(crate) async fn set_pod_cidrs(
         &self,
         node: &Node,
@@ -194,14 +200,15 @@ impl KubernetesClient {
         let cidrs: Vec<String> = cidrs.iter().map(Prefix::to_string).collect();
         let change = json!({
             "metadata": {"resourceVersion": node.version_without_cidrs},
-            // If the two fields disagreed, the first would silently replace the list.
+            // Set both fields, because if they disagreed, `podCIDR` would silently replace the list in `podCIDRs`.
             "spec": {"podCIDR": cidrs.first(), "podCIDRs": cidrs},
         });
         let patched = patch_outcome(self.patch(&node.name, change).await)?;
         Ok(patched.map(|it| it.map(Node::of)))
     }
 
-    /// Like [`Self::set_pod_cidrs`], for a merge patch of a Service's status.
+    /// Applies a merge patch to a Service's status. Returns the patched Service, or `None` if the Service has changed
+    /// or is gone. The inner error is the API server's refusal.
     pub(crate) async fn patch_service_status(
         &self,
         namespace: &str,
@@ -245,7 +252,7 @@ impl KubernetesClient {
         patched.map(drop).map_err(describe_api_error)
     }
 
-    /// A merge patch of an object without a namespace.
+    /// Applies a merge patch to a cluster-scoped object, such as a Node.
     async fn patch<K>(&self, name: &str, change: Value) -> kube::Result<K>
     where
         K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
@@ -267,13 +274,14 @@ impl KubernetesClient {
         namespace.map_err(describe_api_error)
     }
 
-    /// An object in this namespace.
+    /// Reads an object in this pod's namespace. Returns `None` if it does not exist.
     pub(crate) async fn get<K: Namespaced>(&self, name: &str) -> Result<Option<K>> {
         let api = Api::namespaced(self.client.clone(), &self.namespace);
         api.get_opt(name).await.map_err(describe_api_error)
     }
 
-    /// An object in this namespace, or else a new one for [`Self::save`].
+    /// Reads an object in this pod's namespace. If it does not exist, returns a new, empty object that [`Self::save`]
+    /// can create.
     pub(crate) async fn get_or_new<K: Namespaced + Default>(&self, name: &str) -> Result<K> {
         Ok(self.get(name).await?.unwrap_or_else(|| new_object(name)))
     }
@@ -307,7 +315,8 @@ fn connect(config: &Config, silence_max: Duration) -> Result<kube::Client> {
     config.try_into().context("cannot use the service account")
 }
 
-/// kube-rs repeats each cause at every level of its errors, so only the last one is shown.
+/// Converts a kube-rs error to a short message. Shows only the root cause, because kube-rs repeats each cause at every
+/// level of its errors.
 pub(super) fn describe_api_error(error: impl Into<anyhow::Error>) -> anyhow::Error {
     let error = error.into();
     let cause = error.root_cause();
@@ -321,7 +330,7 @@ pub(super) fn describe_api_error(error: impl Into<anyhow::Error>) -> anyhow::Err
     }
 }
 
-/// A new object without content.
+/// Builds an object that has only a name and the label that marks it as managed by `ipam-kube`.
 pub(crate) fn new_object<K: Resource + Default>(name: &str) -> K {
     let mut object = K::default();
     object.meta_mut().name = Some(name.to_owned());

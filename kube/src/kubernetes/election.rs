@@ -21,7 +21,8 @@ pub(crate) struct Election<'a> {
     kubernetes: &'a KubernetesClient,
     name: &'a str,
     identity: String,
-    /// The version of the Lease, and when it was first seen.
+    /// The last `resourceVersion` of the Kubernetes Lease that this replica has seen, and when it first saw that
+    /// version.
     observed: (Option<String>, Instant),
     /// When the last successful renewal began.
     renewed_at: Instant,

@@ -12,7 +12,7 @@ impl NodeLabels {
         found.map(|(_, value)| value)
     }
 
-    /// Each key with its value.
+    /// Returns the labels as (key, value) pairs.
     pub(crate) fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.lines().filter_map(|line| line.split_once('='))
     }

@@ -11,24 +11,24 @@ use serde::de::DeserializeOwned;
 
 use super::labels::NodeLabels;
 
-/// A page is decoded as a whole.
+/// Maximum number of objects in one page of a list. It limits memory use, because a page is decoded as a whole.
 pub(super) const LIST_PAGE_SIZE: u32 = 100;
 
-/// Where Multus reports the addresses of a Pod, now and in its older releases.
+/// The annotations in which Multus reports a Pod's addresses: the current name, and the name in its older releases.
 const NETWORK_STATUS_ANNOTATIONS: [&str; 2] = [
     "k8s.v1.cni.cncf.io/network-status",
     "k8s.v1.cni.cncf.io/networks-status",
 ];
 
-/// The fields of an object that are used here.
+/// A compact copy of a Kubernetes object, with only the fields that `ipam-kube` uses.
 pub(crate) trait Summary: Clone + PartialEq + Send + Sync + 'static {
     type Object: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send;
-    /// Selects the objects that matter.
+    /// The field selector that limits lists and watches to the relevant objects. Empty to select all.
     const FIELD_SELECTOR: &str;
 
     fn of(object: Self::Object) -> Self;
 
-    /// Identifies it among the objects of its kind.
+    /// Returns the key that identifies the object among the objects of its kind, such as a Node's name.
     fn key(&self) -> &str;
 }
 
@@ -41,18 +41,20 @@ pub(crate) struct Node {
     pub(crate) is_ready: bool,
     pub(crate) boot_id: String,
     pub(crate) pod_cidrs: Vec<Prefix>,
-    /// Its `resourceVersion`, only while it has no pod CIDRs and is not being deleted. That changes with every heartbeat.
+    /// The Node's `resourceVersion` while it waits for pod CIDRs. `None` if the Node has CIDRs or is being deleted: the
+    /// version is then not kept, because it changes with every heartbeat.
     pub(crate) version_without_cidrs: Option<String>,
 }
 
-/// A Pod that has not ended. One that has ended keeps its last address in its status.
+/// The summary of a Pod that has not ended. Pods that have ended are left out, because their status still shows their
+/// last address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Pod {
     namespace: String,
     name: String,
     uid: String,
     node: String,
-    /// Empty on the host network.
+    /// The Pod's IP addresses. Empty if the Pod uses the host network.
     addresses: Vec<IpAddr>,
 }
 
@@ -66,12 +68,12 @@ pub(crate) struct PodAddress {
     pub(crate) node: String,
 }
 
-/// What the Pods that have not ended say about themselves.
+/// The addresses and locations of all Pods that have not ended, as the API server shows them.
 #[derive(Debug, Default)]
 pub(crate) struct PodSightings {
-    /// Their addresses on any network.
+    /// The Pods' addresses on any network, including the secondary networks that Multus reports.
     pub(crate) addresses: BTreeSet<IpAddr>,
-    /// The Node, namespace and name of those that have a Pod IP.
+    /// The Node name, namespace and name of each Pod that has a Pod IP.
     pub(crate) running: BTreeSet<[String; 3]>,
 }
 
@@ -150,7 +152,8 @@ impl Pod {
 
 impl PodSightings {
     pub(super) fn add(&mut self, pod: core::Pod) {
-        // Any address in the text counts, so that an unknown format frees nothing.
+        // Take every address that appears anywhere in the annotation's text, without parsing it as JSON. An unknown
+        // format then cannot cause an address in use to be released.
         for key in NETWORK_STATUS_ANNOTATIONS {
             let text = pod.annotations().get(key).map_or("", String::as_str);
             let words = text.split(|it: char| !it.is_ascii_hexdigit() && it != '.' && it != ':');

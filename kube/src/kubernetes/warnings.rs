@@ -19,9 +19,10 @@ use tokio::time::{Instant, timeout};
 use super::client::{KubernetesClient, describe_api_error};
 use crate::log::log_to_stderr;
 
-/// The API server keeps an event for an hour.
+/// How often the event of a lasting warning is recorded again. The API server keeps an event for only an hour.
 const EVENT_REPEAT_INTERVAL: Duration = Duration::from_mins(30);
-/// Events are not worth a long wait.
+/// The longest time to wait for events to be recorded. Events are not important enough to delay a controller for
+/// longer.
 const EVENTS_WAIT_MAX: Duration = Duration::from_secs(10);
 const EVENTS_IN_FLIGHT_MAX: usize = 8;
 
@@ -30,13 +31,13 @@ pub(crate) trait EventSubject: Display + Ord {
     fn reference(&self) -> ObjectReference;
 }
 
-/// The name of a Node.
+/// A string as the subject of an event is the name of a Node.
 impl EventSubject for String {
     fn reference(&self) -> ObjectReference {
         ObjectReference {
             kind: Some("Node".to_owned()),
             name: Some(self.clone()),
-            // As in the kubelet's events, the name stands for the UID.
+            // Use the Node's name as its UID, as the kubelet's events do.
             uid: Some(self.clone()),
             ..ObjectReference::default()
         }
@@ -49,14 +50,16 @@ pub(crate) struct Warning<S = String> {
     pub(crate) message: String,
 }
 
-/// The current warnings by reason, each with the time of its last event.
+/// The current warnings, grouped by the reason of their events. Each warning maps to the time of its last event, or
+/// `None` if it has had none yet.
 #[derive(Debug, Default)]
 pub(crate) struct Warnings<S = String>(
     BTreeMap<&'static str, BTreeMap<Warning<S>, Option<Instant>>>,
 );
 
 impl<S: EventSubject> Warnings<S> {
-    /// Replaces the warnings of a reason, and logs the new ones. Each has an event for as long as it lasts.
+    /// Replaces the current warnings that have this `reason`, and logs the new ones. Records an event for each warning,
+    /// and repeats the event for as long as the warning lasts.
     pub(crate) async fn replace(
         &mut self,
         kubernetes: &KubernetesClient,
@@ -82,7 +85,7 @@ impl<S: EventSubject> Warnings<S> {
                 *at = Some(Instant::now());
             },
         );
-        // The rest is still due in the next call.
+        // Stop waiting at the timeout. The next call records the events that are left.
         drop(timeout(EVENTS_WAIT_MAX, recorded).await);
     }
 }

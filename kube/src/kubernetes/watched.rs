@@ -23,13 +23,15 @@ use super::client::{KubernetesClient, describe_api_error};
 use super::objects::{LIST_PAGE_SIZE, Summary};
 use crate::log::log_to_stderr;
 
-/// A watch that has lasted this long has worked, so its failure starts a new backoff.
+/// How long a watch must have run to count as working. If it fails after that, the retry backoff starts again from its
+/// shortest delay.
 const STABLE_WATCH_MIN: Duration = Duration::from_mins(1);
 
 /// Objects by their [`Summary::key`].
 pub(crate) type Objects<T> = Arc<BTreeMap<String, T>>;
 
-/// The watch ends when this is dropped.
+/// An in-memory copy of the objects of one kind, which a background watch keeps up to date. Dropping this value ends
+/// the watch.
 pub(crate) struct Watched<T> {
     kubernetes: KubernetesClient,
     field_selector: String,
@@ -38,14 +40,15 @@ pub(crate) struct Watched<T> {
 }
 
 struct Cache<T> {
-    /// `None` before the first list.
+    /// The watched objects as last seen. `None` until the first list has completed.
     objects: Option<Objects<T>>,
-    /// The watch has not failed since the last list.
+    /// Whether the watch has run without failure since the last list, so that `objects` is being kept up to date.
     is_live: bool,
 }
 
 impl<T: Summary> Watched<T> {
-    /// The watch is renewed, without a list, every `renewal_seconds`. That is how long a dead connection can go unnoticed.
+    /// Starts to watch the objects. The watch is renewed every `renewal_seconds`, without listing the objects again.
+    /// That is also how long a dead connection can go unnoticed.
     pub(crate) fn start(kubernetes: &KubernetesClient, renewal_seconds: u32) -> Result<Self> {
         Self::start_selected(kubernetes, T::FIELD_SELECTOR.to_owned(), renewal_seconds)
     }
@@ -86,7 +89,7 @@ impl<T: Summary> Watched<T> {
         self.cache.borrow().objects.clone()
     }
 
-    /// The copy, or a new list while the watch is not running.
+    /// Returns the watch's copy of the objects, or lists them from the API server if the watch is not running.
     pub(crate) async fn current(&self) -> Result<Objects<T>> {
         let is_live = self.cache.borrow().is_live;
         match self.last_seen().filter(|_| is_live) {
@@ -95,7 +98,7 @@ impl<T: Summary> Watched<T> {
         }
     }
 
-    /// A new list, by a consistent read.
+    /// Lists the objects from the API server with a consistent read, bypassing the watch's copy.
     pub(crate) async fn listed(&self) -> Result<Objects<T>> {
         Ok(by_key(
             self.kubernetes.summaries(&self.field_selector).await?,
@@ -163,7 +166,8 @@ async fn list_and_watch<T: Summary>(
     Ok(())
 }
 
-/// Most events, such as a Node's heartbeats, change nothing in a summary, and wake nobody.
+/// Stores an object's summary in the cache, or removes the object if `new` is `None`. Wakes the cache's readers only if
+/// the summary has changed, which most events, such as a Node's heartbeats, do not cause.
 fn update<T: Summary>(cache: &watch::Sender<Cache<T>>, key: &str, new: Option<&T>) {
     cache.send_if_modified(|cache| {
         let objects = cache.objects.get_or_insert_default();

@@ -25,7 +25,7 @@ use crate::reconcile::requests::{BatchRefusal, ClusterClient, REQUESTS_IN_FLIGHT
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Attempt {
     Assigned,
-    /// The Node has changed or is gone, as its watch will show.
+    /// The patch was not applied, because the Node has changed or is gone. The watch of the Nodes will show the change.
     Outdated,
     /// The Node's pools of one family have no free block.
     Exhausted(String),
@@ -58,7 +58,8 @@ struct Search<'a> {
 }
 
 impl<'a> Assignment<'a> {
-    /// Adds the new claims to the records.
+    /// Claims blocks for the `waiting` Nodes, and sets them as the Nodes' pod CIDRs. Adds the new claims to `records`,
+    /// and returns the result for each Node.
     pub(super) async fn run(
         &self,
         records: &mut Records,
@@ -125,7 +126,8 @@ impl<'a> Assignment<'a> {
             .await
     }
 
-    /// Claims one block for each search, from the first of its sources that has one.
+    /// Claims one block for each address family in `searches`, from the first pool or part of a pool that has a free
+    /// block.
     async fn claim_blocks(
         &self,
         node: &str,
@@ -157,7 +159,8 @@ impl<'a> Assignment<'a> {
         Ok(Ok(Vec::new()))
     }
 
-    /// Returns the Node's CIDRs, in the order of the families.
+    /// Checks a Node's new claims, and adds them to `records`. Returns the Node's CIDRs, in the order of the address
+    /// families in `--pools`.
     fn accept_claims(
         &self,
         records: &mut Records,
@@ -166,7 +169,8 @@ impl<'a> Assignment<'a> {
     ) -> Result<Vec<Prefix>> {
         for claim in claims {
             let block = claim.status.allocated_cidr.0;
-            // ipamd was restored and opened since the records were read.
+            // Reject a block that another Node uses. ipamd can return such a block if it was restored, and its pools
+            // opened, since the records were read.
             if let Some(other) = self.comparison(records).other_user(&node.name, block) {
                 bail!("ipamd has allocated {block}, which belongs to Node {other}");
             }
@@ -174,7 +178,7 @@ impl<'a> Assignment<'a> {
         }
         let block = |family| match self.comparison(records).claim(&node.name, family) {
             Some(claim) if self.choice.may_keep(node, claim.block) => Ok(claim.block),
-            // The pools were changed since they were read.
+            // Reject a block outside the Node's pools. That happens if the pools were changed since they were read.
             Some(claim) => bail!(
                 "ipamd has allocated {}, which is outside the Node's pools",
                 claim.block
@@ -211,14 +215,16 @@ impl Search<'_> {
         self.untried.pop_front();
         match code {
             Some(Code::PoolExhausted) => true,
-            // A mismatch means that the claim exists. Another replica may have just created it in a later pool.
+            // Try the next source, if there is one. `ClaimMismatch` means that the claim already exists, and another
+            // replica may have just created it in a later pool.
             Some(Code::PoolDraining | Code::ClaimMismatch) => !self.untried.is_empty(),
             _ => false,
         }
     }
 }
 
-/// The parts of a pool outside the `avoided` blocks. There are several if one claim cannot list all of their ranges.
+/// Returns the parts of a pool that lie outside the `avoided` blocks, as sources for a claim. There are several sources
+/// if the ranges are too many for one claim.
 fn sources_in<'a>(pool: &'a Pool, avoided: &[Prefix]) -> Vec<Source<'a>> {
     let source = |ranges: &[Range]| Source {
         pool,
@@ -231,7 +237,8 @@ fn sources_in<'a>(pool: &'a Pool, avoided: &[Prefix]) -> Vec<Source<'a>> {
     }
 }
 
-/// The message has no figures or times, so that it makes one event.
+/// Builds the result for a Node whose pools are all full. The message has no figures or times, so that it stays the
+/// same between rounds and causes only one event.
 fn exhausted(pools: &[&Pool]) -> Attempt {
     let full = pools.iter().map(|pool| {
         let length = pool.status.default_prefix_length.unwrap_or_default();

@@ -21,7 +21,8 @@ pub(super) struct NodeClaim {
     pub(super) name: Name,
     pub(super) generation: u64,
     pub(super) block: Prefix,
-    /// It is from a backup, in a closed pool, so any recovery claim would replace it.
+    /// Whether the claim comes from a backup and lies in a closed pool. Any recovery claim for the block would replace
+    /// it, until the controller confirms it.
     pub(super) is_unconfirmed: bool,
 }
 
@@ -34,9 +35,9 @@ pub(super) struct Comparison<'a> {
 /// The claims that no Node uses.
 #[derive(Debug, Default)]
 pub(super) struct UnusedClaims {
-    /// Their Node is gone, and would get the block again if it returned.
+    /// The claims whose Node is deleted, and would get its block again if it returned.
     pub(super) of_deleted_nodes: Vec<NodeClaim>,
-    /// Their Node has other CIDRs, or must not get the block.
+    /// The claims whose Node has other CIDRs, or must not get the claim's block.
     pub(super) superseded: Vec<NodeClaim>,
 }
 
@@ -51,7 +52,7 @@ impl<'a> Comparison<'a> {
         self.nodes.values().flat_map(of_node)
     }
 
-    /// The pod CIDRs that need a claim, or its confirmation.
+    /// Returns the pod CIDRs, each with its Node's name, that have no claim or only an unconfirmed claim from a backup.
     pub(super) fn unrecorded(self) -> impl Iterator<Item = (&'a str, Prefix)> {
         self.pod_cidrs().filter(move |(node, cidr)| {
             let claim = self.claim_holding(node, *cidr);
@@ -66,8 +67,8 @@ impl<'a> Comparison<'a> {
         unheld.map(|(_, cidr)| cidr).collect()
     }
 
-    /// `may_assign` says whether a Node without CIDRs may get a block, as far as the pools, their labels and the Services are
-    /// concerned.
+    /// Returns the claims that no Node uses. `may_assign` says whether a Node without CIDRs may get a block, as far as
+    /// the pools, their labels and the Service CIDRs are concerned.
     pub(super) fn unused(self, may_assign: impl Fn(&Node, Prefix) -> bool) -> UnusedClaims {
         let (mut unused, unheld) = (UnusedClaims::default(), self.unheld());
         for claim in self.claims.values() {
@@ -93,7 +94,7 @@ impl<'a> Comparison<'a> {
         unused
     }
 
-    /// Another Node that has a part of this block as its CIDR or its claim.
+    /// Returns the name of a Node other than `node` whose pod CIDR or claim overlaps `block`, if there is such a Node.
     pub(super) fn other_user(self, node: &str, block: Prefix) -> Option<&'a str> {
         let claimed = self.claims.values().map(|it| (it.node.as_str(), it.block));
         let mut used = self.pod_cidrs().chain(claimed);
@@ -101,7 +102,8 @@ impl<'a> Comparison<'a> {
         other.map(|(other, _)| other)
     }
 
-    /// An operator may have grown the claim.
+    /// Returns the Node's claim if it contains `cidr`. The two need not be equal, because an operator may have grown
+    /// the claim.
     fn claim_holding(self, node: &str, cidr: Prefix) -> Option<&'a NodeClaim> {
         let claim = self.claim(node, cidr.family());
         claim.filter(|claim| claim.block.contains(cidr))

@@ -38,7 +38,7 @@ pub(super) const CATALOG: MetricCatalog = MetricCatalog {
     ],
 };
 
-/// The state of the Nodes after a round.
+/// The counts of Nodes and pod CIDRs after a round, for the metrics and the log's summary.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Totals {
     pub(super) recorded: usize,

@@ -84,7 +84,8 @@ pub(crate) async fn run_node_cidr_controller(arguments: &NodeCidrArguments) -> R
         KubernetesClient::new(&arguments.kubernetes)?,
         ReloadingClient::default(),
     );
-    // A wrong URL or a missing file fails now, and not in every round.
+    // Build the client once at startup, so that a wrong URL or a missing file stops the process instead of failing
+    // every round.
     connection.client(&arguments.ipamd)?;
     if let Some(address) = arguments.metrics_address {
         metrics::CATALOG.serve((address, arguments.metrics_port).into(), &arguments.cluster)?;

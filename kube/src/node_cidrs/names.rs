@@ -19,7 +19,8 @@ pub(super) fn claim_request(cluster: &Cluster, node: &str, pool: &Pool) -> Claim
     }
 }
 
-/// The Node of this cluster that an owner stands for.
+/// Returns the Node's name from a claim's owner, `CLUSTER/NODE/ID`. Returns `None` if the owner is not a Node of this
+/// cluster.
 pub(super) fn node_of<'a>(cluster: &Cluster, owner: Option<&'a Owner>) -> Option<&'a str> {
     match owner?.as_str().split('/').collect::<Vec<_>>()[..] {
         [name, node, id] if name == cluster.name.as_str() && id == cluster.id => Some(node),

@@ -1,7 +1,8 @@
 //! Chooses a Node's pools by the labels that `--node-labels` lists, such as its rack. It does no I/O.
 //!
-//! 1. A pool fits a Node if both have the same value for each listed label. Without the flag, every pool fits every Node.
-//! 2. There is no fallback pool. A Node's CIDRs cannot change, so a label that comes late would find a wrong CIDR.
+//! 1. A pool fits a Node if both have the same value for each listed label. Without the flag, every pool fits every
+//!    Node.
+//! 2. There is no fallback pool. A Node's CIDRs cannot change, so a Node that is labeled late would keep a wrong CIDR.
 //! 3. A Node needs a fitting pool of every address family in `--pools`.
 
 use anyhow::{Result, ensure};
@@ -28,7 +29,8 @@ pub(super) struct LabeledPool {
     pub(super) values: Option<Vec<String>>,
 }
 
-/// The positions in `--pools` of the pools that fit a Node in one address family, in the order in which they are tried.
+/// An address family, and the positions in `--pools` of that family's pools that fit a Node, in the order in which they
+/// are tried.
 pub(super) type FittingPools = (Family, Vec<usize>);
 
 impl<'a> PoolChoice<'a> {
@@ -59,7 +61,7 @@ impl<'a> PoolChoice<'a> {
         families
     }
 
-    /// The fitting pools of each family. The error says why the Node must wait.
+    /// Returns the pools whose labels match the Node's, for each address family. The error says why the Node must wait.
     pub(super) fn fitting_pools(&self, node: &Node) -> Result<Vec<FittingPools>, String> {
         let values = self.values_of(node).map_err(|key| {
             let name = &node.name;

@@ -24,18 +24,19 @@ use crate::reconcile::cluster::name_other_cluster;
 use crate::reconcile::pools::Change;
 use crate::reconcile::requests::{ClusterClient, REQUESTS_IN_FLIGHT_MAX};
 
-/// What the flags say about a round.
+/// The node CIDR controller's settings, from its command-line flags.
 #[derive(Debug)]
 pub(super) struct Settings<'a> {
     pub(super) pools: &'a [Name],
     /// The labels whose values a Node and its pools must share.
     pub(super) label_keys: &'a [String],
     pub(super) is_record_only: bool,
-    /// How long a Node must stay deleted.
+    /// How long a Node must stay deleted before its CIDRs are released.
     pub(super) grace: Duration,
 }
 
-/// The memory between rounds. It only saves requests and counts the time: a new one is always correct.
+/// Runs the controller's rounds, and keeps state between them. That state only saves requests and measures waiting
+/// times, so a new `Reconciler` is always correct.
 pub(super) struct Reconciler<'a> {
     settings: &'a Settings<'a>,
     kubernetes: &'a KubernetesClient,
@@ -53,19 +54,21 @@ pub(super) struct Reconciler<'a> {
 pub(super) struct Findings {
     pub(super) nodes: Objects<Node>,
     pub(super) recorded_count: usize,
-    /// The CIDRs that can be recorded only when the grace period of a former Node ends.
+    /// The number of pod CIDRs that cannot be claimed yet, because ipamd keeps them for a former Node until their grace
+    /// period ends.
     pub(super) deferred_count: usize,
     pub(super) conflicts: BTreeSet<Warning>,
     /// Conflicts that concern no single Node.
     pub(super) cluster_conflicts: Vec<String>,
-    /// The CIDRs whose pools are labeled for other Nodes. They are no conflicts, because ipamd holds them.
+    /// A warning for each pod CIDR whose pool is labeled for other Nodes. These are not conflicts, because ipamd has
+    /// claims for them.
     pub(super) label_mismatches: BTreeSet<Warning>,
-    /// They stop all assignments.
+    /// Problems with the pools or the token. Any of them stops all assignments.
     pub(super) problems: Vec<String>,
     pub(super) warnings: Vec<String>,
-    /// By Node, for those that had no CIDRs.
+    /// The result of the last attempt to assign CIDRs, by Node name, for each Node that had no CIDRs.
     pub(super) attempts: BTreeMap<String, Attempt>,
-    /// The Nodes that got other CIDRs while this controller was assigning them.
+    /// The Nodes that got their CIDRs from another allocator while this controller was trying to assign them.
     pub(super) assigned_elsewhere: Vec<String>,
 }
 
@@ -83,18 +86,21 @@ impl<'a> Reconciler<'a> {
         }
     }
 
-    /// After an error, continue with a new `Reconciler`.
+    /// Runs one round: releases unused claims, records the Nodes' CIDRs, assigns new ones, and reports to ipamd. After
+    /// an error, continue with a new `Reconciler`.
     pub(super) async fn run_round(
         &mut self,
         ipamd: ClusterClient<'_>,
         watched: &Watched<Node>,
     ) -> Result<Findings> {
         let started = Instant::now();
-        // Before the claims, so that those include what another replica has assigned to these Nodes.
+        // Read the Nodes before the claims, so that the claims include whatever another replica has assigned to these
+        // Nodes.
         let seen = watched.current().await?;
         let (mut records, change) =
             Records::read(ipamd, self.settings.pools, self.records.take()).await?;
-        // After a restore, the report must not depend on a watch that lags.
+        // If the pools have changed, list the Nodes with a consistent read. The change may be a restore, and the report
+        // to ipamd must then not depend on a watch that lags.
         let nodes = if change == Change::Pools {
             self.attempts.clear();
             watched.listed().await?
@@ -155,7 +161,8 @@ impl<'a> Reconciler<'a> {
             }
         }
         if is_retry {
-            // A thousand conflicts must leave time for new Nodes.
+            // Schedule the next retry of refused requests at least five times as far ahead as this round took, so that
+            // even a thousand conflicts leave time for new Nodes.
             self.retry_at = started + RETRY_INTERVAL.max(started.elapsed() * 5);
         }
 
@@ -218,7 +225,8 @@ impl<'a> Reconciler<'a> {
         self.attempts.insert(node.name.clone(), (version, attempt));
     }
 
-    /// `service_cidrs` are known only if this round assigns CIDRs. Returns the refusals.
+    /// Releases the unused claims that are due, and returns a message for each release that ipamd refuses.
+    /// `service_cidrs` is `None` unless this round assigns CIDRs.
     async fn release_unused(
         &mut self,
         ipamd: ClusterClient<'_>,
@@ -246,14 +254,16 @@ impl<'a> Reconciler<'a> {
             .buffer_unordered(REQUESTS_IN_FLIGHT_MAX)
             .try_collect()
             .await?;
-        // Also those that were spared, so that no Node gets their blocks in this round.
+        // Remove all due claims from the records, even those that were not released after all, so that no Node gets
+        // their blocks in this round.
         for claim in due {
             records.set_aside(claim);
         }
         Ok(refusals.into_iter().flatten().collect())
     }
 
-    /// Releases a claim, unless its Node is no longer as the watch has `seen` it. Returns the refusal.
+    /// Releases a claim, unless a consistent read shows that its Node differs from `seen`, the watch's copy. Returns a
+    /// message if ipamd refuses the release.
     async fn release(
         &self,
         ipamd: ClusterClient<'_>,

@@ -18,17 +18,20 @@ use crate::reconcile::requests::{ClusterClient, REQUESTS_IN_FLIGHT_MAX, split_re
 /// Why ipamd does not hold a CIDR for its Node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Unrecorded {
-    /// A former Node of this cluster had it, and it is in its grace period. Nobody else can get it meanwhile.
+    /// The CIDR belonged to a former Node of this cluster, and is in its grace period. No other holder can get it
+    /// meanwhile.
     InGracePeriod,
-    /// With a message that begins with the CIDR.
+    /// The CIDR cannot be claimed, for example because another claim overlaps it. The message begins with the CIDR and
+    /// gives the reason.
     Conflict(String),
 }
 
-/// By Node and CIDR.
+/// The reason why each pod CIDR has no claim, by Node name and CIDR.
 pub(super) type UnrecordedCidrs = BTreeMap<(String, Prefix), Unrecorded>;
 
-/// Adds the claims to the records, and returns the CIDRs that have none. Each has its own request, because one that a role
-/// forbids would fail a whole batch.
+/// Claims the CIDRs that Nodes already have, adds the claims to `records`, and returns the CIDRs that could not be
+/// claimed. Each CIDR has its own request, because a single claim that the token's access role forbids would fail a
+/// whole batch.
 pub(super) async fn record_cidrs(
     ipamd: ClusterClient<'_>,
     records: &mut Records,

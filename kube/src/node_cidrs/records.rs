@@ -14,7 +14,7 @@ use crate::reconcile::cluster::Cluster;
 use crate::reconcile::pools::{Change, PoolRecords, lifecycle_problem};
 use crate::reconcile::requests::ClusterClient;
 
-/// A block with fewer host bits has no address for a pod besides its gateway.
+/// The minimum number of host bits in a Node's pod CIDR. A smaller block has no address for a pod besides its gateway.
 const HOST_BITS_MIN: u8 = 2;
 
 #[derive(Debug)]
@@ -23,12 +23,13 @@ pub(super) struct Records {
     pub(super) claims: Claims,
     /// The IDs of other clusters that have claims under this cluster's name.
     pub(super) other_cluster_ids: BTreeSet<String>,
-    /// `claims` may lack one that ipamd still has.
+    /// Whether `claims` may lack a claim that ipamd still has, so that the next round must list them again.
     is_incomplete: bool,
 }
 
 impl Records {
-    /// Lists the claims only if a pool shows that they may differ from the `previous` ones.
+    /// Reads the pools and claims, and returns how much has changed since `previous`. Lists the claims only if they may
+    /// differ from those in `previous`.
     pub(super) async fn read(
         ipamd: ClusterClient<'_>,
         pool_names: &[Name],
@@ -68,13 +69,14 @@ impl Records {
         entry.insert_entry(claim).into_mut()
     }
 
-    /// Leaves a claim out until the next read, whether or not it was released.
+    /// Removes a claim from these records, whether or not it was released, and makes the next round list the claims
+    /// again.
     pub(super) fn set_aside(&mut self, claim: NodeClaim) {
         self.claims.remove(&(claim.node, claim.block.family()));
         self.is_incomplete = true;
     }
 
-    /// Why the pools cannot serve Nodes until an operator changes them.
+    /// Returns a message for each pool that is missing, or that cannot serve Nodes until an operator changes it.
     pub(super) fn pool_problems(&self, cluster: &Name, label_keys: &[String]) -> Vec<String> {
         let unfit = self
             .pools
@@ -90,7 +92,9 @@ impl Records {
         self.pools.describe_missing().chain(unfit).collect()
     }
 
-    /// The name and the owner identify a Node's claim, because a recovery from a table restores no manager.
+    /// Adds a listed claim if it belongs to a Node of this cluster, or notes the ID of the other cluster that it
+    /// belongs to. A Node's claim is recognized by its name and owner, because a claim that was recovered from a table
+    /// has no manager.
     fn add_listed_claim(&mut self, cluster: &Cluster, claim: &Claim) {
         let (block, owner) = (claim.status.allocated_cidr.0, claim.owner.as_ref());
         match node_of(cluster, owner) {
@@ -123,10 +127,12 @@ fn pool_problem(pool: &Pool, cluster: &Name) -> Option<String> {
     }
 }
 
-/// Why it is unclear which Nodes a pool is for. `earlier` are the pools before it in `--pools`.
+/// Returns a problem if it is unclear which Nodes a pool is for, as when two pools overlap. `earlier` are the pools
+/// before it in `--pools`.
 fn ambiguity_problem(pool: &Pool, earlier: &[Pool], label_keys: &[String]) -> Option<String> {
     if label_keys.is_empty() {
-        // Overflow needs labels: if the flag was only forgotten, Nodes would get the CIDRs of another rack.
+        // Refuse a second pool of the same family without `--node-labels`. If the flag was merely forgotten, Nodes
+        // would otherwise get the CIDRs of another rack.
         let other = earlier
             .iter()
             .find(|it| it.status.family == pool.status.family)?;

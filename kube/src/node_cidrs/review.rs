@@ -1,4 +1,4 @@
-//! Finds mistakes in the token and the pools before a new Node meets them.
+//! Checks the token and the pools for mistakes, before a new Node runs into them.
 
 use anyhow::Result;
 use api::node_cidrs::node_cidr_cluster;
@@ -9,19 +9,20 @@ use super::names::claim_request;
 use super::records::Records;
 use crate::reconcile::requests::ClusterClient;
 
-/// No Node has this name.
+/// The Node name in the dry-run claims that test the token. No real Node can have this name.
 const PROBE_NODE: &str = "PROBE";
 
 #[derive(Debug, Default)]
 pub(super) struct Review {
-    /// Why ipamd would refuse the claims of a new Node.
+    /// Why the token may not claim CIDRs for a new Node. `None` if it may.
     pub(super) forbidden: Option<String>,
-    /// They stop nothing.
+    /// Warnings about the pools' settings, which do not stop any assignment.
     pub(super) warnings: Vec<String>,
 }
 
 impl Review {
-    /// `service_cidrs` begin with that of the cluster's primary family.
+    /// Checks the token with a dry run of a claim in each pool, and checks the pools' settings. The first of
+    /// `service_cidrs` must be of the cluster's primary address family.
     pub(super) async fn new(
         ipamd: ClusterClient<'_>,
         records: &Records,

@@ -8,7 +8,7 @@ use super::reconciler::Findings;
 use crate::kubernetes::{KubernetesClient, Node, Objects, Warning, Warnings};
 use crate::log::{LoggedProblems, log_to_stderr};
 
-/// The first two reasons are those of kube-controller-manager's allocator.
+/// The reasons of the warning events on Nodes. The first two are the same as in kube-controller-manager's allocator.
 const NOT_AVAILABLE: &str = "CIDRNotAvailable";
 const ASSIGNMENT_FAILED: &str = "CIDRAssignmentFailed";
 const CONFLICT: &str = "CIDRConflict";
@@ -20,7 +20,7 @@ pub(super) struct Status<'a> {
     is_record_only: bool,
     problems: LoggedProblems,
     warnings: Warnings,
-    /// `None` before the first complete round.
+    /// The totals that were logged last. `None` before the first complete round.
     totals: Option<Totals>,
 }
 
@@ -93,7 +93,8 @@ impl<'a> Status<'a> {
                 .replace(self.kubernetes, reason, warnings)
                 .await;
         }
-        // The next round counts the CIDRs that were just assigned.
+        // Do not log the totals after an assignment, because only the next round counts the CIDRs that were just
+        // assigned.
         if assigned == 0 && self.totals.replace(totals) != Some(totals) {
             log_to_stderr(&totals.to_string());
         }
@@ -108,7 +109,8 @@ impl<'a> Status<'a> {
         .publish();
         metrics::set_up(false);
         self.problems.replace_and_return_new([format!("{error:#}")]);
-        // Without the cause, which names another endpoint each time.
+        // Leave the error's cause out of the event. The cause names another endpoint each time, so every round would
+        // create a new event.
         let message = format!("{error}. The log of ipamd-node-cidrs has more");
         let waiting = waiting_nodes(nodes).filter(|_| !self.is_record_only);
         let warnings = waiting.map(|node| Warning {

@@ -8,19 +8,21 @@ use sha2::{Digest, Sha256};
 
 use crate::kubernetes::KubernetesClient;
 
-/// The first group of a UUID.
+/// The length of a Kubernetes cluster's ID, which is the first group of hex digits of a UUID.
 const CLUSTER_ID_DIGITS: usize = 8;
 
-/// This Kubernetes cluster.
+/// The identity of this Kubernetes cluster in ipamd: its configured name and its ID.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) name: Name,
-    /// It is part of each owner, so ipamd never returns this cluster the claim of another one that has the same name.
+    /// The start of the UID of the namespace `kube-system`. The ID is part of each claim's owner, so ipamd never gives
+    /// this cluster the claim of another cluster with the same name.
     pub(crate) id: String,
 }
 
 impl Cluster {
-    /// Kubernetes has no cluster ID. The UID of the namespace `kube-system` commonly stands for one.
+    /// Derives the cluster's ID from the UID of the namespace `kube-system`. Kubernetes has no cluster ID, and that UID
+    /// is the usual substitute.
     pub(crate) async fn identify(kubernetes: &KubernetesClient, name: &Name) -> Result<Self> {
         let uid = kubernetes.get_namespace("kube-system").await?.uid();
         let uid = uid.context("the namespace kube-system has no UID")?;
@@ -30,7 +32,7 @@ impl Cluster {
         })
     }
 
-    /// `CLUSTER.OBJECT.ipv4`.
+    /// Returns the name of the claim for a Node or Service: `CLUSTER.OBJECT.ipv4` or `CLUSTER.OBJECT.ipv6`.
     pub(crate) fn claim_name(&self, object: &str, family: Family) -> String {
         let suffix = match family {
             Family::IPv4 => "ipv4",
@@ -39,18 +41,19 @@ impl Cluster {
         fit_name(format!("{}.{object}.{suffix}", self.name))
     }
 
-    /// `CLUSTER/OBJECT/ID`.
+    /// Returns the owner of the claims for a Node or Service: `CLUSTER/OBJECT/ID`.
     pub(crate) fn owner(&self, object: &str) -> String {
         format!("{}/{object}/{}", self.name, self.id)
     }
 }
 
-/// The words with which a conflict begins if it is about another cluster of this name. That cluster looks for them in the report.
+/// Returns the opening words of a conflict about another Kubernetes cluster that has the same name and this `id`. That
+/// cluster's controller looks for these words in the stored report.
 pub(crate) fn name_other_cluster(id: &str) -> String {
     format!("another cluster with the ID {id}")
 }
 
-/// A name that is too long ends with a hash instead.
+/// Shortens a claim name that exceeds ipamd's limit, by replacing its end with a hash of the whole name.
 pub(crate) fn fit_name(mut name: String) -> String {
     if name.len() > NAME_BYTES_MAX {
         let hash = format!(".{}", short_hash(&name));

@@ -15,7 +15,8 @@ pub(crate) fn describe_lookup(lookup: &Lookup) -> Option<String> {
     })
 }
 
-/// The name of a controller's claim has its cluster and its object.
+/// Describes the allocation that a block overlaps, such as "overlaps 10.0.1.0/24 of claim east.node-1.ipv4 in pool
+/// east". For a controller's claim, the name already shows the cluster and the Node or Service.
 pub(crate) fn describe_overlap(held: &Allocation) -> String {
     let (cidr, pool) = (held.cidr, &held.pool);
     match (&held.claim, &held.child, &held.tenant) {

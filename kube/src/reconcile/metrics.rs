@@ -10,7 +10,8 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 /// The names of a controller's metrics, with their descriptions.
 pub(crate) struct MetricCatalog {
     pub(crate) gauges: &'static [(&'static str, &'static str)],
-    /// They have further labels, so their series begin with their first value.
+    /// The gauges that have labels besides `cluster`. They are not initialized to 0, so each series appears only when
+    /// it is first set.
     pub(crate) labeled_gauges: &'static [(&'static str, &'static str)],
     pub(crate) counters: &'static [(&'static str, &'static str)],
 }

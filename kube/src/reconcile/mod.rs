@@ -16,10 +16,12 @@ pub(crate) mod requests;
 
 use std::time::Duration;
 
-/// While no object changes, a round takes one small read of ipamd for the tenant, and one for each pool.
+/// The pause between rounds while no Node or Service changes. Such a round is cheap: one small read from ipamd for the
+/// tenant, and one for each pool.
 pub(crate) const IDLE_ROUND_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) const FAILED_ROUND_PAUSE: Duration = Duration::from_secs(1);
 /// How soon a refused request is repeated, unless something has changed.
 pub(crate) const RETRY_INTERVAL: Duration = Duration::from_secs(10);
-/// New objects wait for as long as a dead connection goes unnoticed.
+/// How often the watch of the Nodes or Services is renewed. It is short, because new objects wait for their addresses
+/// for as long as a dead connection goes unnoticed.
 pub(crate) const WATCH_RENEWAL_SECONDS: u32 = 15;

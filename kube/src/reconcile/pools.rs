@@ -14,17 +14,17 @@ use crate::ipamd::ignore_error_code;
 #[derive(Debug)]
 pub(crate) struct PoolRecords {
     pub(crate) recovery: TenantRecovery,
-    /// In the order of `--pools`.
+    /// The pools of `--pools` that exist, in the order of that flag.
     pub(crate) found: Vec<Pool>,
     missing: Vec<Name>,
 }
 
-/// How much has changed since the previous read.
+/// How much of a controller's pools has changed in ipamd since the previous read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Change {
     Nothing,
     Allocations,
-    /// A pool was edited, or ipamd has other data than before.
+    /// A pool was edited, created or deleted, or ipamd's data was replaced, as by a restore.
     Pools,
 }
 
@@ -58,7 +58,8 @@ impl PoolRecords {
         self.found.iter().find(contains)
     }
 
-    /// Each is a conflict, since the cluster may use addresses of that pool.
+    /// Returns a message for each pool of `--pools` that does not exist. Each counts as a conflict, because the
+    /// Kubernetes cluster may be using addresses of that pool.
     pub(crate) fn describe_missing(&self) -> impl Iterator<Item = String> {
         self.missing
             .iter()
@@ -94,11 +95,12 @@ impl PoolRecords {
     }
 }
 
-/// Why a pool could give an address that is in use to another holder.
+/// Returns a problem if the pool's settings could let ipamd give an address that is in use to another holder: the pool
+/// has no grace period, or it has claim leases.
 pub(crate) fn lifecycle_problem(pool: &Pool) -> Option<String> {
     let name = pool.status.alias_of.first().unwrap_or(&pool.name);
     if pool.grace_seconds.unwrap_or(0) == 0 {
-        // It covers a release that races with the return of its object.
+        // Require a grace period. It protects an address that is released just as its Node or Service comes back.
         Some(format!(
             "has no grace period: run `ipamctl pool edit {name} --grace 1h`"
         ))
@@ -109,7 +111,8 @@ pub(crate) fn lifecycle_problem(pool: &Pool) -> Option<String> {
     }
 }
 
-/// An alias has only the addresses that its pool had, so one that stands for a single pool of this cluster is resolved.
+/// Reads a pool, or returns `None` if it does not exist. If `name` is an alias of a single pool that belongs to this
+/// cluster, returns that pool, because an alias covers only the addresses that its pool used to have.
 async fn read_pool(ipamd: ClusterClient<'_>, name: &Name) -> Result<Option<Pool>> {
     let shown = ipamd.client.pool_show(ipamd.tenant, name).await;
     let Some(pool) = ignore_error_code(shown, Code::PoolNotFound)?.map(|it| it.body) else {

@@ -16,15 +16,15 @@ use serde::Deserialize;
 use super::cluster::{Cluster, name_other_cluster};
 use crate::ipamd::list_claims;
 
-/// The number of requests for objects that are in flight at once.
+/// Maximum number of requests about individual Nodes or Services that a controller has in flight at once.
 pub(crate) const REQUESTS_IN_FLIGHT_MAX: usize = 16;
 
 /// How often a controller repeats an unchanged report about another cluster of its name, to show that it is still running.
 const NAMESAKE_REPORT_INTERVAL: Duration = Duration::from_secs(15);
-/// How long that other cluster leaves such a report in place.
+/// How long a controller leaves a report in place that another running cluster of the same name has sent about it.
 const NAMESAKE_REPORT_LIFETIME: Duration = Duration::from_mins(1);
 
-/// A client that acts for this cluster.
+/// An ipamd client, with the tenant and the Kubernetes cluster for which a controller acts.
 #[derive(Clone, Copy)]
 pub(crate) struct ClusterClient<'a> {
     pub(crate) client: &'a Client,
@@ -35,20 +35,21 @@ pub(crate) struct ClusterClient<'a> {
 /// Why an atomic batch changed nothing.
 #[derive(Debug)]
 pub(crate) struct BatchRefusal {
-    /// Of the refused operation. `None` if the batch was refused as a whole.
+    /// The index of the refused operation in the batch. `None` if the batch was refused as a whole.
     pub(crate) index: Option<usize>,
     pub(crate) problem: Box<Problem>,
 }
 
 impl ClusterClient<'_> {
-    /// What `keep` makes of the claims under this cluster's name, whatever their ID.
+    /// Lists the claims under this cluster's name, including those of other clusters with the same name, and maps each
+    /// with `keep`. Drops the claims for which `keep` returns `None`.
     pub(crate) async fn list_claims<T>(self, keep: impl Fn(Claim) -> Option<T>) -> Result<Vec<T>> {
         let filter = Filter::new().by("ownerPrefix", self.cluster.name.as_str());
         let claims = list_claims(self.client, self.tenant, filter, keep).await;
         claims.context("cannot list the claims in ipamd")
     }
 
-    /// Creates all claims or none, after the release of the one that they replace.
+    /// Releases the claim `replaced`, if any, and creates the requested claims, in one atomic batch.
     pub(crate) async fn claim_atomically(
         self,
         replaced: Option<ClaimRelease>,
@@ -74,13 +75,14 @@ impl ClusterClient<'_> {
         }))
     }
 
-    /// Why ipamd would refuse a claim.
+    /// Sends a dry run of a claim. Returns why ipamd would refuse the claim, or `None` if it would succeed.
     pub(crate) async fn probe(self, request: &ClaimCreate) -> Result<Option<Box<Problem>>> {
         let dry_run = self.client.with_dry_run();
         Ok(split_refusal(dry_run.claim_create(self.tenant, request).await)?.err())
     }
 
-    /// Returns false if that generation is gone.
+    /// Releases this generation of a claim. Returns false if that generation no longer exists. The inner error is
+    /// ipamd's refusal.
     pub(crate) async fn release(
         self,
         name: &Name,
@@ -99,11 +101,13 @@ impl ClusterClient<'_> {
         })
     }
 
-    /// Reports changed conflicts. If closed pools wait for it, `recovered_count` is set, and a first report is sent even without
-    /// conflicts. Returns a problem for the log if ipamd refuses it.
+    /// Reports the cluster's conflicts to ipamd if they have changed. `recovered_count` is set while closed pools wait
+    /// for the report, and a first report is then sent even without conflicts. Returns a problem for the log if ipamd
+    /// refuses the report.
     ///
-    /// ipamd stores one report for each name. If two running clusters have one name, only one of them may see the other's claims.
-    /// The other cluster must not withdraw that report, or `cluster recover` would show no conflict and could open the pools.
+    /// ipamd stores one report for each name. If two running clusters have the same name, it may be that only one of
+    /// them sees the other's claims. The other cluster must not withdraw that report, or `cluster recover` would show
+    /// no conflict and could open the pools.
     pub(crate) async fn report(
         self,
         recovery: &TenantRecovery,
@@ -145,7 +149,7 @@ impl ClusterClient<'_> {
             .map(|problem| format!("cannot report to ipamd: {problem}")))
     }
 
-    /// The problem of a token that [`Self::probe`] has found too weak.
+    /// Returns the message for a token that may not claim from the pool, as [`Self::probe`] has found.
     pub(crate) fn describe_forbidden(self, pool: &Name) -> String {
         let (cluster, tenant) = (&self.cluster.name, self.tenant);
         format!(
@@ -168,7 +172,8 @@ impl BatchRefusal {
     }
 }
 
-/// The time since a report. A clock that differs from ipamd's by more than its lifetime makes every report look old.
+/// Returns the time since ipamd stored a report. If this host's clock differs from ipamd's by more than
+/// `NAMESAKE_REPORT_LIFETIME`, every report looks old.
 fn age(report: &HostReport) -> Duration {
     let now_ms = u64::try_from(Timestamp::now().as_millisecond()).unwrap_or(0);
     Duration::from_millis(now_ms.abs_diff(report.reported_at.0))

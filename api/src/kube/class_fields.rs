@@ -1,4 +1,4 @@
-//! The values that the kinds of Milo's class form have in common: scopes, reservations and durations.
+//! The fields that Milo's kinds share for classes: scopes, reservations and durations.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 
 use super::kind::{FieldShape, SchemaField};
 
-/// The annotation that marks a default class with `true`.
+/// The annotation that marks an `IPClass` as the default class if its value is `true`.
 pub(super) const DEFAULT_CLASS_ANNOTATION: &str = "ipam.miloapis.com/is-default-class";
 
-/// A reference to an object for each role.
+/// The shape of `spec.scope`: a map from each scope role to a reference to a Kubernetes object.
 pub(super) const SCOPE_SHAPE: FieldShape = FieldShape::Map(&FieldShape::Object(&[
     SchemaField("apiGroup", FieldShape::Text, "Its API group."),
     SchemaField("kind", FieldShape::Text, "Its kind."),
@@ -36,7 +36,8 @@ pub(super) const RESERVATIONS_SHAPE: FieldShape = FieldShape::Object(&[
     ),
 ]);
 
-/// The value of a role in ipamd, as kubectl names an object: `Kind.group/name`. `None` if that would be ambiguous.
+/// Formats an object reference as the value of a scope role, in kubectl's notation `Kind.group/name`. Returns `None` if
+/// the name is empty or the text would be ambiguous.
 pub(super) fn format_scope_reference(group: &str, kind: &str, name: &str) -> Option<String> {
     if name.is_empty() || kind.contains(['.', '/']) || group.contains('/') {
         return None;
@@ -49,7 +50,8 @@ pub(super) fn format_scope_reference(group: &str, kind: &str, name: &str) -> Opt
     }
 }
 
-/// The reference that has this value.
+/// Converts the value of a scope role back to an object reference. A value that is not `Kind/name` or `Kind.group/name`
+/// becomes a reference with only a `name`.
 fn parse_scope_reference(value: &str) -> Value {
     let parts = value.split_once('/').and_then(|(resource, name)| {
         let (kind, group) = resource.split_once('.').unwrap_or((resource, ""));
@@ -62,7 +64,7 @@ fn parse_scope_reference(value: &str) -> Value {
     }
 }
 
-/// Sets `scope` in an object's `spec`, unless it is empty.
+/// Sets `scope` in an object's `spec`, unless the scope is empty.
 pub(super) fn set_spec_scope(spec: &mut Value, scope: &Labels) {
     for (role, value) in scope {
         spec["scope"][&**role] = parse_scope_reference(value);

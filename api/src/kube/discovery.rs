@@ -13,7 +13,7 @@ use super::schema::METADATA_FIELDS;
 /// The version of Kubernetes whose API conventions are followed.
 const KUBERNETES_MINOR: &str = "34";
 
-/// All documents about some kinds, by their paths without the leading slash.
+/// Builds the discovery and OpenAPI documents for `kinds`, keyed by their URL paths without the leading slash.
 pub fn documents(kinds: &[&Kind]) -> BTreeMap<String, String> {
     let mut documents = BTreeMap::new();
     let (mut groups, mut index) = (Vec::new(), Map::new());
@@ -38,7 +38,7 @@ pub fn documents(kinds: &[&Kind]) -> BTreeMap<String, String> {
             api_resource_list(&group_version, &kinds).to_string(),
         );
         let openapi = openapi_v3_document(&kinds).to_string();
-        // Clients cache the document by this URL.
+        // Put the document's hash into its URL, because clients cache the document by URL.
         let url = format!(
             "/openapi/v3/{path}?hash={:032X}",
             truncated_sha256(&openapi)
@@ -55,7 +55,8 @@ pub fn documents(kinds: &[&Kind]) -> BTreeMap<String, String> {
             "api",
             json!({ "kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": [] }),
         ),
-        // kubectl knows `List` only if there is a version v1, and ignores a version without resources.
+        // List one resource under v1. kubectl knows the kind `List` only if the version v1 exists, and it ignores a
+        // version without resources.
         (
             "api/v1",
             json!({
@@ -145,7 +146,8 @@ fn openapi_v3_document(kinds: &[&Kind]) -> Value {
         });
         document["paths"][&path] = json!({ "parameters": in_path, "get": operation });
         if kind.verbs.contains(&"patch") {
-            // From these, kubectl learns that the server validates fields and has dry runs.
+            // Declare these parameters, from which kubectl learns that the server validates fields and supports dry
+            // runs.
             operation["parameters"] = json!(
                 ["dryRun", "fieldManager", "fieldValidation"].map(|name| parameter(name, "query"))
             );
@@ -156,7 +158,8 @@ fn openapi_v3_document(kinds: &[&Kind]) -> Value {
     document
 }
 
-/// An OpenAPI v3 document in version 2. A kube-apiserver keeps only the definitions to which a path refers.
+/// Converts an OpenAPI v3 document to version 2. The result includes the paths, because a kube-apiserver keeps only the
+/// definitions to which a path refers.
 fn convert_to_openapi_v2(mut openapi: Value) -> Value {
     let mut paths = openapi["paths"].take();
     let plain = |parameters: &mut Value| {

@@ -8,16 +8,16 @@ use crate::scalar::Time;
 
 const META_API_VERSION: &str = "meta.k8s.io/v1";
 
-/// How objects are shown.
+/// The form in which a response shows Kubernetes objects, as the client requests in `Accept`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// Whole.
+    /// Whole objects.
     Object,
-    /// As `PartialObjectMetadata`, which Kubernetes' garbage collector asks for.
+    /// Only the objects' metadata, as `PartialObjectMetadata`. Kubernetes' garbage collector asks for this form.
     Metadata,
-    /// As rows, each with its object's metadata.
+    /// A `Table` in which each row includes its object's metadata.
     Table,
-    /// As rows, each with its whole object, for `--sort-by`.
+    /// A `Table` in which each row includes its whole object, as `kubectl get --sort-by` needs.
     TableOfObjects,
 }
 
@@ -55,7 +55,7 @@ impl Format {
             .ok_or_else(unsupported)
     }
 
-    /// One object, as a response or in a watch event.
+    /// Renders a single object in this format, for a response or a watch event.
     pub fn single(self, kind: &Kind, object: Value, now_ms: u64) -> Value {
         if !self.is_table() {
             return self.item(kind, object, now_ms);
@@ -67,7 +67,7 @@ impl Format {
         })
     }
 
-    /// One object in a list.
+    /// Renders an object in this format, as an item of a list or a row of a table.
     pub fn item(self, kind: &Kind, mut object: Value, now_ms: u64) -> Value {
         match self {
             Self::Object => object,
@@ -96,8 +96,8 @@ impl Format {
         }
     }
 
-    /// The text of a list up to its first item. [`Self::list_end`] follows the items, since only then is it known whether there
-    /// are more.
+    /// Returns the JSON text of a list up to its first item. The list's metadata comes after the items, in
+    /// [`Self::list_end`], because only then is it known whether another page follows.
     pub fn list_begin(self, kind: &Kind) -> String {
         match self {
             Self::Object => format!(
@@ -128,7 +128,7 @@ impl Format {
         format!(r#"],"metadata":{metadata}}}"#)
     }
 
-    /// The object of a bookmark, with this metadata.
+    /// Builds the object of a watch's bookmark event, with the given `metadata`.
     pub fn bookmark(self, kind: &Kind, metadata: &Value) -> Value {
         match self {
             Self::Object => {
@@ -186,7 +186,8 @@ fn format_prefix_lengths(spec: &Value) -> String {
     }
 }
 
-/// A list is joined by commas, and a map of references is shown as `key=name`.
+/// Formats a value as the text of a table cell. A list is joined by commas, and a map of references is shown as
+/// `key=name`.
 fn format_cell_value(value: &Value) -> String {
     let parts: Vec<String> = match value {
         Value::String(text) => return text.clone(),
@@ -207,7 +208,7 @@ fn format_cell_value(value: &Value) -> String {
     parts.join(",")
 }
 
-/// A duration in its largest unit, if there are at least two of it.
+/// Formats an age in the largest unit that fits at least twice: 90 minutes are `90m`, and 120 minutes are `2h`.
 fn format_age(seconds: u64) -> String {
     let units = [(365 * 86_400, 'y'), (86_400, 'd'), (3_600, 'h'), (60, 'm')];
     let (length, unit) = units

@@ -11,7 +11,7 @@ use super::kind::{
 };
 use super::metadata::{self, ClaimIdentity, KubeMetadataFields, format_kube_timestamp};
 
-/// The kind.
+/// The names, verbs, fields and columns of the kind `IPAllocation`.
 pub static KIND: Kind = Kind {
     group: MILO,
     name: "IPAllocation",
@@ -87,7 +87,8 @@ pub fn name(namespace: &str, claim: &str) -> String {
     )
 }
 
-/// The name of a block. A superseded one gets its generation as a suffix, because a later block has its claim's [`name`].
+/// Returns the name of a block's `IPAllocation`. If the claim's name stands for a later block, that block has the plain
+/// [`name`], so the superseded block gets its generation as a suffix.
 pub fn block_name(block: &ClaimBlock) -> String {
     let claim = ClaimIdentity::of(&block.view.spec);
     let name = name(claim.namespace, claim.name);
@@ -98,7 +99,7 @@ pub fn block_name(block: &ClaimBlock) -> String {
     }
 }
 
-/// The allocation of a claim, which may be released, as an `IPAllocation`. It has the claim's labels.
+/// Renders a claim's block, which may be released, as an `IPAllocation` with the claim's labels.
 pub fn object(block: &ClaimBlock) -> Value {
     let view = &block.view;
     let claim = ClaimIdentity::of(&view.spec);

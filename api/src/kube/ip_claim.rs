@@ -13,7 +13,7 @@ use super::kind::{
 use super::metadata::{self, BLOCK_ANNOTATION, ClaimIdentity, KubeMetadataFields};
 use crate::pool_selector::PoolSelector;
 
-/// The kind.
+/// The names, verbs, fields and columns of the kind `IPClaim`.
 pub static KIND: Kind = Kind {
     group: MILO,
     name: "IPClaim",

@@ -13,7 +13,7 @@ use crate::fields::Reservations;
 
 const SCOPE_ROLES_SHAPE: FieldShape = FieldShape::List(&FieldShape::Text);
 
-/// The kind.
+/// The names, verbs, fields and columns of the kind `IPClass`.
 pub static KIND: Kind = Kind {
     group: MILO,
     name: "IPClass",

@@ -14,10 +14,11 @@ use super::metadata::{self, BLOCK_ANNOTATION, KubeMetadataFields};
 use crate::fields::Reservations;
 use crate::vlan::VlanRequest;
 
-/// The annotation of a former name, with the pools that now have its addresses.
+/// The annotation of an `IPPool` that is an alias (a pool's former name). It lists the pools that have the alias's
+/// addresses.
 pub const ALIAS_ANNOTATION: &str = "ipamd/alias-of";
 
-/// The kind.
+/// The names, verbs, fields and columns of the kind `IPPool`.
 pub static KIND: Kind = Kind {
     group: MILO,
     name: "IPPool",
@@ -233,7 +234,8 @@ pub fn object(view: &PoolView) -> Value {
         object["metadata"]["annotations"][BLOCK_ANNOTATION] = text.into();
     }
     if !view.alias_of.is_empty() {
-        // These are the settings of the first pool that has its addresses. The garbage collector cannot delete an alias.
+        // An alias shows the settings of the first pool that has its addresses. Remove that pool's `ownerReferences`,
+        // because the garbage collector cannot delete an alias.
         object["metadata"]
             .as_object_mut()
             .and_then(|metadata| metadata.remove("ownerReferences"));
@@ -243,7 +245,8 @@ pub fn object(view: &PoolView) -> Value {
     object
 }
 
-/// Adds the fields of the class form.
+/// Adds a pool's class-related fields to `spec`: `classNames`, `scope`, `classRef`, `reservations` and
+/// `maxRetentionLease`.
 fn set_spec_class_fields(spec: &mut Value, pool: &PoolSpec) {
     if !pool.classes.is_empty() {
         spec["classNames"] = json!(pool.classes);
@@ -260,7 +263,8 @@ fn set_spec_class_fields(spec: &mut Value, pool: &PoolSpec) {
     }
 }
 
-/// `spec.vlan` shows a request such as `next` as it was written, so that the object equals its manifest.
+/// Adds a pool's VLAN fields to `spec` and `status`. `spec.vlan` shows a request such as `next` as the client wrote it,
+/// so that the object equals its manifest.
 fn set_vlan_fields(spec: &mut Value, status: &mut Value, view: &PoolView, written: &Value) {
     let own = &view.spec.vlan;
     if let Some(id) = own.number() {
@@ -276,7 +280,7 @@ fn set_vlan_fields(spec: &mut Value, status: &mut Value, view: &PoolView, writte
     if !own.ranges.is_empty() {
         spec["vlanRanges"] = own.ranges.iter().map(ToString::to_string).collect();
     }
-    // A watch would have no event for the change of an inherited ID.
+    // Show only the pool's own VLAN ID, because a watch would get no event when an inherited ID changes.
     if let Some(id) = view.spec.own_vlan() {
         status["vlan"] = id.into();
     }
@@ -296,7 +300,8 @@ pub(super) fn pool_metadata_fields(view: &PoolView) -> KubeMetadataFields<'_> {
     }
 }
 
-/// A whole percentage has no fraction, as in Go's JSON.
+/// Converts a ratio in ten-thousandths to a percentage. A whole percentage is written without a fraction, as in Go's
+/// JSON.
 fn ratio_to_percent(ratio_e4: u32) -> Value {
     if ratio_e4.is_multiple_of(100) {
         (ratio_e4 / 100).into()

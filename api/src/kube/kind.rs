@@ -8,7 +8,7 @@ pub const MILO: &str = "ipam.miloapis.com";
 pub const KUBESLICE: &str = "controller.kubeslice.io";
 /// `KubeSlice`'s API group for its workers.
 pub(super) const KUBESLICE_WORKER: &str = "worker.kubeslice.io";
-/// The version of all groups.
+/// The API version of every Kubernetes API group that ipamd serves.
 pub const VERSION: &str = "v1alpha1";
 
 /// The verbs of a kind that can be written.
@@ -23,24 +23,24 @@ pub(super) const ALL_VERBS: &[&str] = &[
     "watch",
 ];
 
-/// A kind of object.
+/// The description of a Kubernetes kind that ipamd serves, such as `IPClaim`.
 #[derive(Debug)]
 pub struct Kind {
-    /// Its API group.
+    /// The kind's API group, such as `ipam.miloapis.com`.
     pub group: &'static str,
-    /// Its name, as in `kind: IPClaim`.
+    /// The kind's name, as in `kind: IPClaim`.
     pub name: &'static str,
-    /// Its name in paths.
+    /// The kind's name in URL paths, such as `ipclaims`.
     pub plural: &'static str,
-    /// Whether its objects are in namespaces.
+    /// Whether the kind's objects are in namespaces. Otherwise they are cluster-scoped.
     pub is_namespaced: bool,
-    /// The verbs that it supports.
+    /// The Kubernetes verbs that the kind supports, such as `get` and `watch`.
     pub verbs: &'static [&'static str],
     pub(super) short_names: &'static [&'static str],
     pub(super) description: &'static str,
     pub(super) spec: &'static [SchemaField],
     pub(super) status: &'static [SchemaField],
-    /// The columns after the name.
+    /// The columns that `kubectl get` shows after the object's name.
     pub(super) columns: &'static [TableColumn],
     /// The fields that a field selector may name, besides name and namespace.
     pub(super) selectable: &'static [&'static str],
@@ -65,9 +65,9 @@ pub(super) enum FieldShape {
     Flag,
     Object(&'static [SchemaField]),
     List(&'static FieldShape),
-    /// An object with any keys.
+    /// A map with arbitrary keys, whose values all have the given shape.
     Map(&'static FieldShape),
-    /// An object with any content.
+    /// An object whose content is not checked.
     Opaque,
 }
 
@@ -75,10 +75,10 @@ pub(super) enum FieldShape {
 #[derive(Debug)]
 pub(super) struct TableColumn {
     pub(super) name: &'static str,
-    /// The JSON pointer of its value.
+    /// The JSON pointer of the column's value in the object, such as `/status/phase`.
     pub(super) pointer: &'static str,
     pub(super) cell: CellFormat,
-    /// Shown only with `-o wide`.
+    /// Whether kubectl shows the column only with `-o wide`.
     pub(super) is_wide: bool,
 }
 
@@ -97,7 +97,7 @@ pub(super) enum CellFormat {
 pub(super) const NAME_REF_SHAPE: FieldShape =
     FieldShape::Object(&[SchemaField("name", FieldShape::Text, "Its name.")]);
 
-/// The project of a pool.
+/// The field `projectRef`, which names the project (tenant) that shares a pool.
 pub(super) const PROJECT_REF_FIELD: SchemaField = SchemaField(
     "projectRef",
     FieldShape::Object(&[
@@ -148,7 +148,7 @@ impl Kind {
         format!("{}/{VERSION}", self.group)
     }
 
-    /// An object of which only the name is known.
+    /// Builds an object of this kind that has only a name, an optional namespace and an empty `spec`.
     pub fn stub(&self, namespace: Option<&str>, name: &str) -> Value {
         let mut object = json!({ "apiVersion": self.api_version(), "kind": self.name, "metadata": { "name": name }, "spec": {} });
         if let Some(namespace) = namespace {
@@ -157,7 +157,7 @@ impl Kind {
         object
     }
 
-    /// Its name in messages: `ipclaims.ipam.miloapis.com`.
+    /// Returns the name by which error messages refer to the kind, such as `ipclaims.ipam.miloapis.com`.
     pub fn resource(&self) -> String {
         format!("{}.{}", self.plural, self.group)
     }

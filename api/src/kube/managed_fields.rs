@@ -21,11 +21,13 @@ pub const LAST_APPLIED_ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-co
 /// A field's path in the `FieldsV1` format: `f:spec`, `f:poolRef`, `f:name`.
 type ManagedFieldPath = Vec<String>;
 
-/// The fields of each manager, by its name and operation.
+/// The paths of the fields that each field manager has set, keyed by the manager's name and its operation (`Apply` or
+/// `Update`).
 #[derive(Debug, Default)]
 struct FieldsByManager(BTreeMap<(String, &'static str), BTreeSet<ManagedFieldPath>>);
 
-/// The result of applying a configuration to an object, which is `null` if it does not exist.
+/// Applies `configuration` to the object `current` by server-side apply, and returns the new object. `current` is
+/// `null` if the object does not exist.
 ///
 /// # Errors
 /// 409 if the configuration changes another manager's field, unless `force` is set.
@@ -40,7 +42,8 @@ pub fn apply(
     let own = (manager.to_owned(), "Apply");
     let mut previous = managers.0.remove(&own).unwrap_or_default();
     let (before, stated) = (settable_fields(current), settable_fields(configuration));
-    // As in Kubernetes, kubectl takes over the fields of its client-side apply, and keeps the annotation of that up to date.
+    // As in Kubernetes, the manager `kubectl` takes over the fields that a client-side apply has set, and keeps the
+    // last-applied annotation up to date.
     let last_applied = current["metadata"]["annotations"][LAST_APPLIED_ANNOTATION].as_str();
     let last_applied = last_applied
         .filter(|_| manager == "kubectl")
@@ -89,7 +92,7 @@ pub fn apply(
         .cloned()
         .collect();
     owners.extend(owner_references_of(configuration).cloned());
-    // An unchanged list keeps its order.
+    // Sort the owner references into their current order, so that applying the same owners does not change the list.
     owners.sort_by_key(|owner| {
         owner_references_of(current)
             .position(|old| old["uid"] == owner["uid"])
@@ -113,7 +116,7 @@ pub fn apply(
 
 /// Makes `manager` the only manager of the fields that an update changes, if the object's fields are tracked.
 pub fn record_update(kind: &Kind, current: &Value, updated: &mut Value, manager: &str) {
-    // As in Kubernetes, a client that omits the list keeps it, and `[{}]` clears it.
+    // As in Kubernetes, an update without `managedFields` keeps the current entries, and `[{}]` clears them.
     let stated = Some(&updated["metadata"]["managedFields"]).filter(|list| list.get(0).is_some());
     let mut managers =
         FieldsByManager::from_entries(stated.unwrap_or(&current["metadata"]["managedFields"]));
@@ -134,7 +137,7 @@ pub fn record_update(kind: &Kind, current: &Value, updated: &mut Value, manager:
     updated["metadata"]["managedFields"] = managers.to_entries(kind).into();
 }
 
-/// The well-formed entries of a stored list; `None` if there is none.
+/// Returns the well-formed entries of a stored `managedFields` list, or `None` if it has no such entry.
 pub(super) fn normalize_managed_fields(kind: &Kind, entries: &Value) -> Option<Value> {
     let entries = FieldsByManager::from_entries(entries).to_entries(kind);
     (!entries.is_empty()).then(|| entries.into())
@@ -242,7 +245,7 @@ fn owner_reference_path(owner: &Value) -> ManagedFieldPath {
     ]
 }
 
-/// Removes a field, and the objects around it that become empty.
+/// Removes the field at `path`, and any enclosing objects that become empty.
 fn remove_field(value: &mut Value, path: &[String]) {
     match (value, path) {
         (Value::Array(owners), [part]) => {

@@ -1,4 +1,5 @@
-//! The `metadata` of an object: its namespace, name and UID, and the annotations in which ipamd keeps what it has no field for.
+//! The `metadata` of a Kubernetes object: its namespace, name and UID, and the reserved annotations, which store the
+//! parts of an object for which ipamd has no field.
 
 use ipam_types::command::ClaimSpec;
 use ipam_types::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX, Labels, NAME_BYTES_MAX};
@@ -13,42 +14,46 @@ use crate::scalar::Time;
 
 pub use ipam_types::legacy::NAMESPACE_ANNOTATION;
 
-/// The annotation that shows the block of a claim or child pool. It is not stored. An object that is created with it gets that
-/// block, so that a backup which drops `status` keeps it.
+/// The annotation that shows the block of a claim or child pool. ipamd does not store the annotation. An object that is
+/// created with the annotation gets that block, so that a backup tool that drops `status` still restores the same
+/// block.
 pub const BLOCK_ANNOTATION: &str = "ipamd/allocated-cidr";
-/// The namespace of all other claims. Kubernetes never deletes it.
+/// The namespace in which a claim appears if it has no valid namespace annotation. Kubernetes never deletes this
+/// namespace.
 pub const DEFAULT_NAMESPACE: &str = "default";
 /// The annotations that Kubernetes clients neither see nor set.
 pub(super) const RESERVED_ANNOTATIONS: [&str; 3] =
     [NAMESPACE_ANNOTATION, SPEC_ANNOTATION, METADATA_ANNOTATION];
 
-/// Where a claim appears.
+/// The namespace and name under which a claim appears in the Kubernetes API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClaimIdentity<'a> {
-    /// Its namespace.
+    /// The claim's Kubernetes namespace.
     pub namespace: &'a str,
-    /// Its name there.
+    /// The claim's name within its Kubernetes namespace.
     pub name: &'a str,
-    /// Whether it came from a Kubernetes object. Otherwise it is read-only.
+    /// Whether the claim was created from a Kubernetes object. Any other claim is read-only in the Kubernetes API.
     pub is_managed: bool,
 }
 
-/// The parts of a record from which its `metadata` is made.
+/// The values from which the `metadata` of a Kubernetes object is built.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct KubeMetadataFields<'a> {
     pub(super) namespace: Option<&'a str>,
     pub(super) name: &'a str,
     pub(super) tenant: &'a str,
-    /// The name with which it was created, which differs for a renamed pool.
+    /// The name with which the object was created, from which its UID is derived. It differs from `name` for a renamed
+    /// pool.
     pub(super) first_name: &'a str,
-    /// Distinguishes it from earlier records of that name.
+    /// A number that distinguishes the object from earlier objects of the same name, so that it gets another UID.
     pub(super) incarnation: u64,
     pub(super) revision: u64,
     pub(super) created_at_ms: u64,
 }
 
 impl<'a> ClaimIdentity<'a> {
-    /// The namespace is the stored one. A name that merely looks like `NAMESPACE.NAME` puts no claim into that namespace.
+    /// Returns the namespace and name of a claim. The namespace comes from the claim's annotation: a name that merely
+    /// looks like `NAMESPACE.NAME` does not put a claim into that namespace.
     pub fn of(spec: &'a ClaimSpec) -> Self {
         let whole = spec.name.as_str();
         let stored = spec
@@ -70,7 +75,8 @@ impl<'a> ClaimIdentity<'a> {
     }
 }
 
-/// A claim's name in ipamd. It includes the namespace, so that it is unique in the tenant.
+/// Returns the name that an `IPClaim` has in ipamd: `NAMESPACE.NAME`, so that it is unique in the tenant, or just
+/// `NAME` in the default namespace.
 pub fn claim_name(namespace: &str, name: &str) -> String {
     match namespace {
         DEFAULT_NAMESPACE => name.to_owned(),
@@ -78,7 +84,8 @@ pub fn claim_name(namespace: &str, name: &str) -> String {
     }
 }
 
-/// The name that a claim would have in a namespace; `None` if it cannot be in that namespace.
+/// Returns the Kubernetes name that the ipamd claim `claim` would have in `namespace`, or `None` if the claim's name
+/// does not fit that namespace.
 pub fn name_in<'a>(namespace: &str, claim: &'a str) -> Option<&'a str> {
     match namespace {
         DEFAULT_NAMESPACE => Some(claim),
@@ -107,7 +114,8 @@ fn is_dns_label(text: &str) -> bool {
         && !text.ends_with('-')
 }
 
-/// The annotations of the record for an object: its own, and the reserved ones.
+/// Returns the annotations to store for a Kubernetes object: the object's own annotations, and reserved annotations
+/// with the `spec` fields in `echoed` and the metadata for which ipamd has no field.
 pub(super) fn annotations_to_store(
     metadata: &mut Map<String, Value>,
     mut annotations: Map<String, Value>,
@@ -147,7 +155,7 @@ pub(super) fn take_unfitting_metadata(
     rest
 }
 
-/// The fields of `spec` that were stored as the client wrote them.
+/// Returns the fields of `spec` that ipamd stored in a reserved annotation, as the client wrote them.
 pub(super) fn stored_spec_fields(kind: &Kind, annotations: &Labels) -> Value {
     let spec = parse_json_annotation(annotations, SPEC_ANNOTATION);
     spec.and_then(|spec| conform_to_shape(FieldShape::Object(kind.spec), spec))
@@ -160,7 +168,8 @@ fn parse_json_annotation(annotations: &Labels, key: &str) -> Option<Value> {
         .filter(Value::is_object)
 }
 
-/// Adds a record's annotations to its object, and the metadata that is stored in them.
+/// Adds the stored `annotations` of a pool, claim or class to its Kubernetes object, and restores the metadata that the
+/// reserved annotation holds.
 pub(super) fn add_stored_annotations(kind: &Kind, object: &mut Value, annotations: &Labels) {
     let metadata = &mut object["metadata"];
     if let Some(mut rest) = parse_json_annotation(annotations, METADATA_ANNOTATION) {
@@ -185,7 +194,7 @@ pub(super) fn add_stored_annotations(kind: &Kind, object: &mut Value, annotation
     }
 }
 
-/// An object without annotations.
+/// Assembles a Kubernetes object from its metadata, labels, `spec` and `status`. It adds no annotations.
 pub(super) fn build_kube_object(
     kind: &Kind,
     source: KubeMetadataFields<'_>,
@@ -222,7 +231,8 @@ pub(super) fn build_kube_object(
     object
 }
 
-/// A UUID of version 8 (RFC 9562), which is the same on every node.
+/// Derives an object's UID from `identity`, as a UUID of version 8 (RFC 9562), so that every node computes the same
+/// UID.
 fn derive_uid(identity: &str) -> String {
     let hex = format!("{:032x}", truncated_sha256(identity));
     format!(
@@ -254,7 +264,7 @@ pub(super) fn allocated_conditions(message: &str, since_ms: u64) -> Value {
     conditions_with_ready("Allocated", "AllocationSucceeded", message, since_ms)
 }
 
-/// A kind's own condition, and `Ready`, which generic tools wait for.
+/// Returns two true conditions: one of the type `own`, and one of the type `Ready`, which generic tools wait for.
 pub(super) fn conditions_with_ready(
     own: &str,
     reason: &str,
@@ -266,7 +276,8 @@ pub(super) fn conditions_with_ready(
     json!([condition(own), condition("Ready")])
 }
 
-/// A reference to a pool, as seen from the tenant `own`.
+/// Builds a `poolRef` for a caller in the tenant `own`. It has a `projectRef` only if the pool belongs to another
+/// tenant.
 pub(super) fn pool_ref_json(own: &str, tenant: &str, pool: &str) -> Value {
     if own == tenant {
         json!({ "name": pool })

@@ -14,7 +14,7 @@ use super::status::Status;
 use crate::parse::{self, quote_truncated};
 use crate::selector;
 
-/// Maximum requirements of a field selector.
+/// Maximum number of requirements in a field selector.
 const FIELD_REQUIREMENTS_MAX: usize = 16;
 /// Maximum length of a field manager's name, as in Kubernetes.
 const FIELD_MANAGER_BYTES_MAX: usize = 128;
@@ -26,12 +26,12 @@ pub struct Query(BTreeMap<String, String>);
 /// Which objects a list or a watch is about.
 #[derive(Debug, Clone, Default)]
 pub struct Selection {
-    /// Only those in this namespace.
+    /// The namespace that an object must have. `None` selects all namespaces.
     pub namespace: Option<String>,
-    /// Only those with this name.
+    /// The name that an object must have. `None` selects all names.
     pub name: Option<String>,
-    /// Include the former names of pools. The garbage collector deletes the dependents of a name that it cannot get, or that
-    /// disappears from its list.
+    /// Whether to include the aliases (former names) of pools. Kubernetes' garbage collector needs them, because it
+    /// deletes the dependents of a name that it cannot get, or that disappears from its list.
     pub with_aliases: bool,
     /// Which released blocks to include.
     pub released_blocks: ReleasedBlocks,
@@ -42,12 +42,14 @@ pub struct Selection {
 /// Which released blocks a selection has.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ReleasedBlocks {
-    /// All of them.
+    /// All released blocks.
     #[default]
     All,
-    /// Those that the deletion of their namespace frees. That depends on the time, so no watch could follow it.
+    /// Only the released blocks that the deletion of their namespace frees. This set depends on the current time, so a
+    /// watch could not follow it.
     FreedWithNamespace,
-    /// None. The namespace controller deletes the collection, and then waits until its list is empty.
+    /// No released blocks. Kubernetes' namespace controller deletes the collection and then waits until the list is
+    /// empty, so released blocks must not keep it waiting.
     None,
 }
 
@@ -61,9 +63,9 @@ struct FieldRequirement {
 /// The `DeleteOptions` of a request.
 #[derive(Debug, Default)]
 pub struct Deletion {
-    /// Change nothing.
+    /// Whether the request is a dry run, which deletes nothing.
     pub is_dry_run: bool,
-    /// The object's `uid` and `resourceVersion`, as far as the client requires them.
+    /// The `uid` and `resourceVersion` that the object must have, each only if the client sent it.
     pub preconditions: Value,
 }
 
@@ -88,7 +90,7 @@ impl Query {
         Ok(Self(parameters))
     }
 
-    /// A parameter that is not empty.
+    /// Returns the value of a query parameter, or `None` if it is absent or empty.
     pub fn text(&self, name: &str) -> Option<&str> {
         self.0
             .get(name)
@@ -106,7 +108,7 @@ impl Query {
         }
     }
 
-    /// A numeric parameter. As in Kubernetes, 0 stands for its absence.
+    /// Parses a numeric query parameter. As in Kubernetes, the value 0 counts as absent.
     pub fn number(&self, name: &str) -> Result<Option<u64>, Status> {
         let number = self.text(name).map(|text| {
             parse::whole_number(text, 0, u64::MAX)
@@ -124,7 +126,8 @@ impl Query {
         }
     }
 
-    /// Whether an unknown field refuses the request. Unlike in Kubernetes that is the default; otherwise it causes a warning.
+    /// Whether an unknown field makes the request fail, instead of causing a warning. Unlike in Kubernetes,
+    /// `fieldValidation` defaults to `Strict`.
     pub fn is_strict(&self) -> Result<bool, Status> {
         match self.text("fieldValidation") {
             None | Some("Strict") => Ok(true),
@@ -163,7 +166,8 @@ impl Query {
         self.text("resourceVersion").map(parse).transpose()
     }
 
-    /// The objects of a namespace, or of all, that match the selectors.
+    /// Builds a `Selection` from the parameters `labelSelector` and `fieldSelector`, for one namespace or, with `None`,
+    /// for all.
     pub fn selection(&self, kind: &Kind, namespace: Option<&str>) -> Result<Selection, Status> {
         let labels = selector::parse_label_selector(self.text("labelSelector").unwrap_or_default());
         let mut selection = Selection {
@@ -273,7 +277,7 @@ impl Query {
 }
 
 impl Selection {
-    /// The object with that name.
+    /// Returns a selection of the one object with this namespace and name, which may be a pool's alias.
     pub fn one(namespace: Option<&str>, name: &str) -> Self {
         Self {
             namespace: namespace.map(str::to_owned),
@@ -316,14 +320,15 @@ impl Selection {
         required.all(|field| field.value.is_empty() || field.value == value)
     }
 
-    /// Whether it has a field selector other than for one name or namespace.
+    /// Whether the field selector tests anything besides a single name and a single namespace.
     pub fn depends_on_fields(&self) -> bool {
         !self.fields.is_empty()
     }
 }
 
-/// The `resourceVersion` of a position in the history. It is the revision, with the event's ordinal only inside a revision that
-/// changes several objects: a watch that is cut off there resumes with the next event.
+/// Formats a position in the history as a `resourceVersion`. The end of a revision is written as `REVISION`. A position
+/// inside a revision that changes several objects is `REVISION.ORDINAL`, so that a watch that is cut off there resumes
+/// with the next event.
 pub fn resource_version(position: EventId) -> String {
     if position == EventId::end_of(position.revision) {
         position.revision.to_string()

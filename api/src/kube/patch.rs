@@ -4,7 +4,8 @@ use serde_json::{Map, Value};
 
 use super::status::Status;
 
-/// Bounds on a JSON patch, which could otherwise double or deepen its document with each operation.
+/// Maximum number of operations in a JSON patch. This limit and the next two are needed because each operation could
+/// double the document's size or increase its depth.
 const PATCH_OPERATIONS_MAX: usize = 100;
 const POINTER_DEPTH_MAX: usize = 6;
 const PATCH_COPY_BYTES_MAX: usize = 16 << 10;
@@ -29,10 +30,11 @@ pub fn merge(target: &mut Value, patch: &Value) {
     }
 }
 
-/// Applies a strategic merge patch that means the same as a merge patch.
+/// Applies a strategic merge patch, provided that it means the same as a plain merge patch.
 ///
 /// # Errors
-/// 415 for any other. Kubernetes' garbage collector then sends a merge patch, as it does for custom resources.
+/// 415 if the patch has directives or `ownerReferences`. Kubernetes' garbage collector then sends a merge patch, as it
+/// does for custom resources.
 pub fn strategic_merge(target: &mut Value, patch: &Value) -> Result<(), Status> {
     if has_strategic_merge_directive(patch) || patch["metadata"]["ownerReferences"].is_array() {
         let message = "a strategic merge patch with directives or ownerReferences is not supported; use --type=merge or --type=json";

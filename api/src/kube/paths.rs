@@ -5,17 +5,19 @@
 pub struct Paths(Vec<(&'static str, String)>);
 
 impl Paths {
-    /// Records the path of a field. The empty field sets the prefix for all fields that were not added before.
+    /// Records that the API field `field` is at `path` in the document. An empty `field` makes `path` the prefix of all
+    /// fields that were not added earlier.
     pub fn add(&mut self, field: &'static str, path: impl Into<String>) {
         self.0.push((field, path.into()));
     }
 
-    /// Records a path that takes precedence over an earlier one of that field.
+    /// Records the path of `field`, overriding any path that was recorded for it earlier.
     pub fn replace(&mut self, field: &'static str, path: &str) {
         self.0.insert(0, (field, path.to_owned()));
     }
 
-    /// The path of a field, or of something in it: `cidrs[0].gateway`.
+    /// Translates the path of an API field, which may be nested like `cidrs[0].gateway`, to its path in the document. A
+    /// field without a recorded path is returned unchanged.
     pub fn of(&self, field: &str) -> String {
         let inside = |part: &str| {
             let whole =

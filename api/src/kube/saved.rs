@@ -10,11 +10,11 @@ use super::translate::Translation;
 /// The block that an `IPClaim` or `IPPool` had when it was saved.
 #[derive(Debug, Clone)]
 pub struct Saved {
-    /// The block, which is not validated yet.
+    /// The saved block's CIDR, which is not validated yet.
     pub block: Value,
-    /// Its path in the object.
+    /// The path of the field from which the block was read, such as `status.allocatedCIDR`, for error messages.
     pub path: String,
-    /// The name of a claim's pool, or null.
+    /// The pool's name in a saved claim's `status.poolRef`, or null if the object has none.
     pool: Value,
 }
 
@@ -29,7 +29,7 @@ impl Saved {
                 format!("metadata.annotations.{BLOCK_ANNOTATION}"),
             ),
         ];
-        // Go clients write an unset string as an empty one.
+        // Skip an empty string too, because Go clients write an unset string that way.
         let (block, path) = sources
             .into_iter()
             .find(|(block, _)| !block.is_null() && *block != "")?;
@@ -40,10 +40,11 @@ impl Saved {
         })
     }
 
-    /// Makes a create request ask for this block. A root pool has its block in its `spec`.
+    /// Changes a create request so that it asks for the saved block. The request for a root pool stays unchanged,
+    /// because its `spec` already has the CIDR.
     ///
     /// # Errors
-    /// The block is not valid, or the `spec` asks for another one.
+    /// The saved block is not valid, or the `spec` asks for another block.
     pub fn request(&self, translation: &mut Translation) -> Result<(), FieldProblem> {
         let fields = &mut translation.fields;
         if fields.contains_key("cidrs") {
@@ -61,7 +62,8 @@ impl Saved {
         let is_other_length = fields
             .remove("prefixLength")
             .is_some_and(|length| length != block.length());
-        // A claim that has grown still shows the address that it asked for.
+        // Require only that the saved block contains the requested one, because the `spec` of a claim that has grown
+        // still has its original address.
         let is_elsewhere = fields
             .get("cidr")
             .is_some_and(|asked| parsed(asked).is_none_or(|asked| !block.contains(asked)));

@@ -8,7 +8,7 @@ use super::status::Status;
 use crate::json::{self, JsonTree};
 use crate::parse::quote_truncated;
 
-/// Maximum number of problems of one sort that are reported.
+/// Maximum number of unknown fields that are reported, and likewise of fields with the wrong type.
 const REPORTED_ERRORS_MAX: usize = 10;
 
 pub(super) const OWNER_REFERENCES_SHAPE: FieldShape = FieldShape::List(&FieldShape::Object(&[
@@ -87,7 +87,7 @@ pub(super) const METADATA_FIELDS: &[SchemaField] = &[
 /// The structural errors of a value.
 #[derive(Debug, Default)]
 pub(super) struct SchemaErrors {
-    /// Sentences about fields that the kind does not have.
+    /// An error message for each field that the kind does not have.
     unknown: Vec<String>,
     mistyped: Vec<FieldProblem>,
 }
@@ -181,8 +181,9 @@ pub fn check(kind: &Kind, object: &mut Value) -> Result<Vec<String>, Status> {
     ))
 }
 
-/// The value, if it has that shape. Stored JSON can be edited through `/v1`, and a malformed object would break every client
-/// that decodes a list.
+/// Returns `value` without its unknown fields, or `None` if a field has the wrong type for `shape`. Stored JSON needs
+/// this check because it can be edited through `/v1`, and one malformed object would break every client that decodes a
+/// list.
 pub(super) fn conform_to_shape(shape: FieldShape, mut value: Value) -> Option<Value> {
     let mut errors = SchemaErrors::default();
     errors.check_value(shape, &mut value, &mut String::new());
@@ -232,7 +233,7 @@ impl SchemaErrors {
         }
     }
 
-    /// Checks a member of an object, and returns whether it stays.
+    /// Checks the value of an object's member, and returns whether to keep the member. A `null` member is not kept.
     fn check_member(
         &mut self,
         shape: FieldShape,
@@ -250,7 +251,7 @@ impl SchemaErrors {
         true
     }
 
-    /// Records an unknown field, and returns that it does not stay.
+    /// Records an unknown field. Always returns `false`, so that the caller's `retain` removes the field.
     fn record_unknown_field(&mut self, path: &str, key: &str, allowed: &[&str]) -> bool {
         if self.unknown.len() < REPORTED_ERRORS_MAX {
             let field = quote_truncated(format!("{path}.{key}").trim_start_matches('.'));
@@ -264,7 +265,7 @@ impl SchemaErrors {
 }
 
 impl FieldShape {
-    /// Its type in OpenAPI.
+    /// Returns the shape's `type` in an OpenAPI schema.
     pub(super) fn type_name(self) -> &'static str {
         match self {
             Self::Text | Self::IntegerOrText => "string",

@@ -12,13 +12,13 @@ use crate::fields::METADATA_ANNOTATION;
 
 /// The fields of `spec` that concern addresses. ipamd stores no others.
 pub const STORED_FIELDS: [&str; 4] = ["sliceIpamType", "sliceSubnet", "subnetSize", "clusters"];
-/// The only `sliceIpamType` that has subnets allocated.
+/// The only `sliceIpamType` for which ipamd allocates subnets.
 pub(super) const IPAM_TYPE: &str = "Dynamic";
 
 const NOT_STORED: &str =
     "A setting of KubeSlice. ipamd accepts it with a warning, and does not store it.";
 
-/// The kind.
+/// The names, verbs, fields and columns of the kind `SliceConfig`.
 pub static KIND: Kind = Kind {
     group: KUBESLICE,
     name: "SliceConfig",
@@ -70,7 +70,8 @@ pub static KIND: Kind = Kind {
     selectable: &[],
 };
 
-/// The cluster of a claim in the pool `slice`: its owner, if the claim is named `SLICE.OWNER` or `NAMESPACE.SLICE.OWNER`.
+/// Returns the cluster for which a claim in the pool `slice` holds a subnet. The cluster is the claim's owner, provided
+/// that the claim is named `SLICE.OWNER` or `NAMESPACE.SLICE.OWNER`.
 pub fn cluster_of(slice: &Name, claim: &Name, owner: Option<&Owner>) -> Option<Name> {
     let owner = owner?.as_str();
     let rest = claim.as_str().strip_suffix(owner)?.strip_suffix('.')?;
@@ -89,9 +90,9 @@ pub fn remove_unstored_fields(spec: &mut Map<String, Value>) -> Vec<String> {
     paths
 }
 
-/// A slice as a `SliceConfig`. The record must list exactly its current clusters.
+/// Renders a slice as a `SliceConfig`. `record` must list exactly the slice's current clusters.
 pub fn object(view: &PoolView, record: &SliceRecord) -> Value {
-    // An empty list is shown too, so that a JSON patch can append to it.
+    // Include `clusters` even if the list is empty, so that a JSON patch can append to it.
     let spec = json!({
         "sliceIpamType": IPAM_TYPE,
         "sliceSubnet": view.cidrs.first().map(|first| first.cidr.to_string()),
@@ -104,7 +105,8 @@ pub fn object(view: &PoolView, record: &SliceRecord) -> Value {
         ..ip_pool::pool_metadata_fields(view)
     };
     let mut object = metadata::build_kube_object(&KIND, source, &view.spec.labels, spec, json!({}));
-    // The pool's own annotation of that name belongs to its `IPPool`.
+    // Take the client's metadata from the slice's record, because the pool's own `METADATA_ANNOTATION` belongs to its
+    // `IPPool`.
     let mut annotations = view.spec.annotations.clone();
     annotations.insert(METADATA_ANNOTATION.into(), record.client_metadata.clone());
     metadata::add_stored_annotations(&KIND, &mut object, &annotations);

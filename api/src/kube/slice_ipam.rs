@@ -12,14 +12,14 @@ use super::ip_pool;
 use super::kind::{AGE_COLUMN, FieldShape, KUBESLICE, Kind, SchemaField, TableColumn};
 use super::metadata::{self, KubeMetadataFields, format_kube_timestamp};
 
-/// Maximum number of subnets in an object, which is `KubeSlice`'s limit of clusters.
+/// Maximum number of subnets that a `SliceIpam` lists. It equals `KubeSlice`'s limit on the clusters of a slice.
 pub const SUBNETS_MAX: usize = ipam_types::slice::SLICE_CLUSTERS_MAX;
 /// The prefix lengths that `KubeSlice` allows for the subnet of a cluster.
 pub const SUBNET_SIZES: RangeInclusive<u8> = 16..=30;
 /// The prefix of the namespace of a project.
 const KUBESLICE_NAMESPACE_PREFIX: &str = "kubeslice-";
 
-/// The kind.
+/// The names, verbs, fields and columns of the kind `SliceIpam`.
 pub static KIND: Kind = Kind {
     group: KUBESLICE,
     name: "SliceIpam",
@@ -126,7 +126,8 @@ pub fn object(view: &PoolView, allocations: &[AllocationView]) -> Value {
     metadata::build_kube_object(&KIND, source, &view.spec.labels, spec, status)
 }
 
-/// Before state version 6, a pool did not record when its allocations changed, so their own times have to do.
+/// Returns when the slice or one of its subnets last changed. Before state version 6, a pool did not record when its
+/// allocations changed, so the allocations' own times are the fallback.
 fn last_change_ms(view: &PoolView, allocations: &[AllocationView]) -> u64 {
     let times = allocations
         .iter()
@@ -136,7 +137,7 @@ fn last_change_ms(view: &PoolView, allocations: &[AllocationView]) -> u64 {
 }
 
 fn subnet_allocation_json(slice: &PoolView, allocation: &AllocationView) -> Value {
-    // The names of other tenants' holders are not shown.
+    // Leave the cluster's name empty if the claim belongs to another tenant, whose names must not be shown.
     let claim = allocation
         .claim
         .as_ref()

@@ -1,6 +1,8 @@
-//! Translates a `SliceConfig` into a pool, and a claim `SLICE.CLUSTER` for each cluster, for the Kubernetes API and `ipamctl`.
+//! Translates a `SliceConfig` into a pool, and a claim `SLICE.CLUSTER` for each cluster, for the Kubernetes API and
+//! `ipamctl`.
 //!
-//! The API also refuses what `KubeSlice` would. `ipamctl` only warns of that, since its releases accept it.
+//! The Kubernetes API also refuses a manifest that `KubeSlice` would refuse. `ipamctl` only warns about such a
+//! manifest, because its released versions accept it.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -33,16 +35,16 @@ const CLUSTER_PROBLEMS_MAX: usize = 10;
 /// A `SliceConfig` whose `spec` has the right structure. The parsers of `/v1` validate the rest.
 #[derive(Debug, Clone)]
 pub struct SliceManifest {
-    /// Its clusters, in order.
+    /// The clusters in `spec.clusters`, in the manifest's order.
     pub clusters: Vec<Name>,
-    /// Its `subnetSize`, if it states one.
+    /// The manifest's `spec.subnetSize`, or `None` if the manifest omits it.
     pub subnet_size: Option<u8>,
     range: String,
     metadata: Value,
 }
 
 impl SliceManifest {
-    /// Reads an object.
+    /// Parses a `SliceConfig` object.
     ///
     /// # Errors
     /// The fields of `spec` that are missing or malformed.
@@ -91,7 +93,8 @@ impl SliceManifest {
         self.metadata["name"].as_str().unwrap_or_default()
     }
 
-    /// The slice's pool. Without `subnet_size`, it lacks the [`SUBNET_SIZE_FIELDS`].
+    /// Returns the request for the slice's pool. If `subnet_size` is `None`, the request lacks the
+    /// [`SUBNET_SIZE_FIELDS`].
     pub fn pool(&self) -> Translation {
         let fields = slice_pool_fields(self.metadata["name"].clone(), self.range.as_str().into());
         let mut pool = self.with_metadata(fields, &["labels", "annotations"]);
@@ -105,7 +108,7 @@ impl SliceManifest {
         pool
     }
 
-    /// The claim of the cluster at an index.
+    /// Returns the request for the claim of `self.clusters[index]`.
     pub fn claim(&self, index: usize) -> Translation {
         let (slice, cluster) = (self.name(), self.clusters[index].as_str());
         let name = format!("{slice}.{cluster}");
@@ -115,7 +118,8 @@ impl SliceManifest {
         for field in ["name", "owner"] {
             claim.paths.add(field, format!("spec.clusters[{index}]"));
         }
-        // The labels of an import, so that one selector finds all clusters of a slice or a project.
+        // Give the claim the same labels as an import does, so that one selector finds all clusters of a slice or a
+        // project.
         let mut labels =
             json!({"slice": slice, "cluster": cluster, "namespace": self.metadata["namespace"]});
         if let Some(stated) = claim.fields.get("labels").filter(|it| it.is_object()) {
@@ -153,7 +157,8 @@ impl SliceManifest {
         Ok(rest.to_string().into())
     }
 
-    /// Why `KubeSlice` would not create the slice. A malformed CIDR is left to the parser of the pool.
+    /// Returns why `KubeSlice` would refuse to create the slice, or `None` if it would not. A malformed CIDR also gives
+    /// `None`, because the pool's parser reports that error.
     pub fn creation_problem(&self) -> Option<FieldProblem> {
         let range: Prefix = self.range.parse().ok()?;
         let is_private = |address| matches!(address, Address::V4(it) if it.is_private());
@@ -170,7 +175,8 @@ impl SliceManifest {
         (size <= range.length()).then(|| spec_problem("subnetSize", &size.into(), &allowed))
     }
 
-    /// Why `KubeSlice` would not update a slice that has this range and subnet size.
+    /// Returns the reasons why `KubeSlice` would refuse this manifest as an update of a slice with the given range and
+    /// subnet size, which are both immutable.
     pub fn update_problems(&self, range: Prefix, subnet_size: u8) -> Vec<FieldProblem> {
         let changed = [
             (self.range.parse().ok() != Some(range)).then(|| ("sliceSubnet", range.to_string())),
@@ -189,7 +195,8 @@ impl SliceManifest {
         problems.collect()
     }
 
-    /// Why the cluster at an index could not be registered with `KubeSlice`, where it is a Kubernetes object.
+    /// Returns a problem if `self.clusters[index]` is not a valid name of a Kubernetes object. Such a cluster could not
+    /// be registered with `KubeSlice`.
     pub fn cluster_problem(&self, index: usize) -> Option<FieldProblem> {
         let cluster = self.clusters[index].as_str();
         let allowed = "a name of a-z 0-9 - . that begins and ends with a letter or digit";
@@ -214,7 +221,7 @@ impl SliceManifest {
     }
 }
 
-/// The fields of a slice's pool, without those of its subnet size.
+/// Returns the request fields of a slice's pool, except for the prefix lengths that `subnetSize` sets.
 pub fn slice_pool_fields(name: Value, range: Value) -> Map<String, Value> {
     let fields = [
         ("name", name),

@@ -9,12 +9,13 @@ use super::kind::Kind;
 use super::paths::Paths;
 use crate::problem::{Code, Problem, field_message};
 
-/// How deployment tools create a pool before its claims. They would otherwise sort these kinds by name.
+/// The hint on how to make deployment tools create a pool before its claims. Sorted by kind, an `IPClaim` would come
+/// before its `IPPool`.
 const CREATE_POOL_FIRST_HINT: &str = "If it is deployed together with this object: for Helm, put the pool in a release of its own and install that first; for \
     kustomize, list it first and set sortOptions: {order: fifo}; for Argo CD, annotate it with argocd.argoproj.io/sync-wave: \"-1\"; \
     for Flux, put it in its own Kustomization and use dependsOn.";
 
-/// Why a request failed.
+/// A Kubernetes `Status`, which says why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
     /// The HTTP status.
@@ -29,14 +30,14 @@ pub struct Status {
 /// The object that a request is about.
 #[derive(Debug, Clone, Copy)]
 pub struct Subject<'a> {
-    /// Its kind.
+    /// The object's Kubernetes kind.
     pub kind: &'static Kind,
-    /// Its name.
+    /// The object's name.
     pub name: &'a str,
 }
 
 impl Status {
-    /// A status with the usual reason of its code.
+    /// Creates a status for an HTTP status code, with the usual Kubernetes reason for that code.
     pub fn new(code: u16, message: impl Into<String>) -> Self {
         let reason = match code {
             400 | 431 => "BadRequest",
@@ -64,12 +65,12 @@ impl Status {
         }
     }
 
-    /// 400.
+    /// Creates a 400 `BadRequest` status.
     pub fn bad_request(message: impl Into<String>) -> Self {
         Self::new(400, message)
     }
 
-    /// Adds a cause. Milo's clients tell errors apart by its `reason`.
+    /// Adds an entry to `details.causes`. Milo's clients tell errors apart by the cause's `reason`.
     #[must_use]
     pub fn with_cause(mut self, reason: &str, message: &str, field: Option<&str>) -> Self {
         let mut cause = json!({ "reason": reason, "message": message });
@@ -82,12 +83,13 @@ impl Status {
         self
     }
 
-    /// The value for `Retry-After`. Kubernetes clients then repeat any request, so it is only set if nothing was changed.
+    /// Returns the value of `Retry-After`, if the status has one. Kubernetes clients repeat any request that gets this
+    /// header, so it is set only for errors after which nothing was changed.
     pub fn retry_after_seconds(&self) -> Option<u32> {
         matches!(self.code, 429 | 503).then_some(1)
     }
 
-    /// The document.
+    /// Renders the status as the JSON body of a response.
     pub fn document(&self) -> Value {
         let mut details = self.details.clone();
         details.extend(
@@ -136,7 +138,7 @@ impl From<Problem> for Status {
 }
 
 impl Subject<'_> {
-    /// A status about this object.
+    /// Creates a status whose `details` name the object's kind, group and name.
     pub fn status(self, code: u16, message: impl Into<String>) -> Status {
         let status = Status::new(code, message).with_detail("name", self.name);
         status
@@ -144,7 +146,7 @@ impl Subject<'_> {
             .with_detail("kind", self.kind.plural)
     }
 
-    /// 404.
+    /// Creates the 404 `NotFound` status for the object.
     pub fn not_found(self) -> Status {
         self.status(
             404,
@@ -152,7 +154,7 @@ impl Subject<'_> {
         )
     }
 
-    /// 409 `AlreadyExists`.
+    /// Creates the 409 `AlreadyExists` status for the object.
     pub fn already_exists(self) -> Status {
         let message = format!("{} {:?} already exists", self.kind.resource(), self.name);
         let status = Status {
@@ -165,7 +167,8 @@ impl Subject<'_> {
         }
     }
 
-    /// 409 `Conflict` for a claim of a class that exists, as in Milo.
+    /// Creates the status for a claim of a class when that claim already exists. As in Milo, it is 409 `Conflict`, not
+    /// `AlreadyExists`.
     pub fn class_claim_exists(self) -> Status {
         Status {
             reason: "Conflict",
@@ -173,7 +176,7 @@ impl Subject<'_> {
         }
     }
 
-    /// 409 `Conflict`.
+    /// Creates a 409 `Conflict` status for the object, with `reason` in its message.
     pub fn conflict(self, reason: &str) -> Status {
         let (resource, name) = (self.kind.resource(), self.name);
         self.status(
@@ -182,12 +185,12 @@ impl Subject<'_> {
         )
     }
 
-    /// 409 `Conflict`, for an outdated `resourceVersion`.
+    /// Creates the 409 `Conflict` status for a write with an outdated `resourceVersion`.
     pub fn modified(self) -> Status {
         self.conflict("the object has been modified; please apply your changes to the latest version and try again")
     }
 
-    /// 422, for fields by their paths in the object.
+    /// Creates a 422 `Invalid` status. Each of `fields` must be named by its path in the Kubernetes object.
     pub fn invalid(self, fields: &[FieldProblem]) -> Status {
         let sentences = fields.iter().map(|one| {
             format!(
@@ -203,7 +206,8 @@ impl Subject<'_> {
             self.name,
             sentences.join(". ")
         );
-        // kubectl prints the kind, the name and the causes instead of the message.
+        // Repeat each problem as a cause, because kubectl prints the kind, the name and the causes instead of the
+        // message.
         let status = self
             .status(422, message)
             .with_detail("kind", self.kind.name);
@@ -213,7 +217,7 @@ impl Subject<'_> {
         })
     }
 
-    /// 422, for one field.
+    /// Creates a 422 `Invalid` status for a single field.
     pub fn invalid_field(self, field: &str, problem: &str, allowed: &str) -> Status {
         self.invalid(&[FieldProblem {
             field: field.to_owned(),
@@ -222,12 +226,12 @@ impl Subject<'_> {
         }])
     }
 
-    /// The refusal of this object's creation in `tenant`, with the codes that Milo uses.
+    /// Converts the `Problem` from creating the object in `tenant` to a status, with the codes that Milo uses.
     pub fn creation_refused(self, problem: Problem, paths: &Paths, tenant: &str) -> Status {
         let detail = &problem.detail;
         match problem.known_code() {
             Some(Code::AlreadyExists | Code::ClaimMismatch) => self.already_exists(),
-            // The answer does not reveal whether another project's pool exists.
+            // Answer 403 instead of "not found", so as not to reveal whether another project's pool exists.
             Some(Code::PoolNotFound) if problem_fact_text(&problem, "tenant") != tenant => {
                 let (pool, project) = (problem_fact_text(&problem, "pool"), problem_fact_text(&problem, "tenant"));
                 let message = format!(
@@ -266,7 +270,7 @@ impl Subject<'_> {
         }
     }
 
-    /// The refusal of a write of this object.
+    /// Converts the `Problem` from a write of the object to a status.
     pub fn refused(self, problem: Problem, paths: &Paths) -> Status {
         let detail = &problem.detail;
         match problem.known_code() {
@@ -277,7 +281,7 @@ impl Subject<'_> {
                 }
                 self.invalid(&fields)
             }
-            // `spec.vlan` can name another pool.
+            // If the missing pool is another pool, such as one that `spec.vlan` names, answer 400 instead of 404.
             Some(Code::PoolNotFound) if self.kind.name == "IPPool" && problem_fact_text(&problem, "pool") != self.name => {
                 self.status(400, detail)
             }

@@ -31,11 +31,11 @@ use crate::parse::quote_truncated;
 /// An object as the fields of a `/v1` request. Their values are not validated yet.
 #[derive(Debug, Default)]
 pub struct Translation {
-    /// The fields that the object states.
+    /// The request fields that come from the Kubernetes object.
     pub fields: Map<String, Value>,
-    /// Further fields for its creation, which an edit leaves alone.
+    /// Additional request fields that apply only when the object is created. An edit leaves them unchanged.
     pub defaults: Map<String, Value>,
-    /// Where the fields are in the object.
+    /// The path of each request field in the Kubernetes object, for error messages.
     pub paths: Paths,
     /// Warnings about interpretations that the user may not expect.
     pub remarks: Vec<String>,
@@ -44,7 +44,7 @@ pub struct Translation {
 /// Translates an `IPPool`.
 ///
 /// # Errors
-/// Every field that has no counterpart, or the wrong structure.
+/// A problem for each field that has no counterpart in ipamd, or that has the wrong structure.
 pub fn pool(object: &Value) -> Result<Translation, Vec<FieldProblem>> {
     KubeObjectTranslator::new(object).translate_pool()
 }
@@ -65,7 +65,8 @@ pub fn class(object: &Value) -> Result<Translation, Vec<FieldProblem>> {
     KubeObjectTranslator::new(object).translate_class()
 }
 
-/// The space for a scope: the names that the scope refers to, ordered by role.
+/// Returns the name of the space for a `spec.scope`: the names of the referenced objects, ordered by scope role and
+/// joined by dots. Returns `None` if the scope names no object.
 pub fn space_of(scope: &Value) -> Option<String> {
     let names = scope
         .as_object()?
@@ -80,7 +81,8 @@ struct KubeObjectTranslator {
     spec: Map<String, Value>,
     fields: Map<String, Value>,
     defaults: Map<String, Value>,
-    /// The fields of `spec` that cannot be rendered from the record as they were written.
+    /// The fields of `spec` to store as the client wrote them, because they could not be rendered again from ipamd's
+    /// own fields.
     preserved_spec: Map<String, Value>,
     paths: Paths,
     problems: Vec<FieldProblem>,
@@ -106,7 +108,7 @@ impl KubeObjectTranslator {
     }
 
     fn translate_pool(mut self) -> Result<Translation, Vec<FieldProblem>> {
-        // Every pool of Milo's allows that.
+        // Enable `allowRetain` on a new pool, because every pool in Milo allows the reclaim policy `Retain`.
         self.defaults.insert("allowRetain".to_owned(), true.into());
         let name = self.metadata.remove("name");
         self.set_request_field("name", "metadata.name", name);
@@ -201,7 +203,7 @@ impl KubeObjectTranslator {
         )
     }
 
-    /// Milo clears host bits silently; this reports it.
+    /// Translates `spec.cidr` to `cidrs`. Host bits are cleared as in Milo, but with a remark instead of silently.
     fn translate_cidr(&mut self) {
         let cidr = match self.spec.remove("cidr") {
             None | Some(Value::Null) => return,
@@ -211,7 +213,7 @@ impl KubeObjectTranslator {
         let masked = cidr.split_once('/').and_then(|(address, length)| {
             Prefix::around(address.parse().ok()?, length.parse().ok()?)
         });
-        // Field validation reports text that is not a CIDR.
+        // Pass on text that is not a CIDR unchanged, so that field validation reports it.
         let cidr = match masked.map(|prefix| prefix.to_string()) {
             Some(masked) if masked != cidr => {
                 self.remarks.push(format!("cidr {cidr} became {masked}"));
@@ -222,7 +224,8 @@ impl KubeObjectTranslator {
         self.set_request_field("cidrs", "spec.cidr", Some(json!([cidr])));
     }
 
-    /// `{name, projectRef: {name}}` as a pool of that tenant.
+    /// Removes the reference `{name, projectRef: {name}}` at `field` from `spec`, and returns it as a `/v1` pool
+    /// reference, with the project as the tenant.
     fn take_pool_ref(&mut self, field: &str) -> Option<Value> {
         if !self.spec.contains_key(field) {
             return None;
@@ -277,7 +280,7 @@ impl KubeObjectTranslator {
         self.set_request_field("poolSelector", "spec.poolSelector", Some(selector.into()));
     }
 
-    /// The outermost part comes first.
+    /// Translates `spec.ownerRef` to the owner `namespace/kind/name`, which has the outermost part first.
     fn translate_owner(&mut self) {
         if !self.spec.contains_key("ownerRef") {
             return;
@@ -303,13 +306,14 @@ impl KubeObjectTranslator {
         self.set_request_field("owner", "spec.ownerRef", key);
     }
 
-    /// A single address. Milo has its prefix length in a separate field, which is redundant in ipamd.
+    /// Translates `spec.address` and `spec.prefixLength` to the single field `cidr`.
     fn translate_address(&mut self) {
         let Some(address) = self.spec.remove("address").filter(|value| !value.is_null()) else {
             return;
         };
         let length = self.fields.get("prefixLength").and_then(Value::as_u64);
-        // Field validation reports a length that contradicts a CIDR.
+        // `cidr` makes `prefixLength` redundant. Keep it only if the address is a CIDR of another length, so that field
+        // validation reports the contradiction.
         let in_address = address.as_str().and_then(|text| text.split_once('/'));
         if in_address.is_none_or(|(_, stated)| stated.parse::<u64>().ok() == length) {
             self.fields.remove("prefixLength");
@@ -319,7 +323,7 @@ impl KubeObjectTranslator {
             let single = Prefix::single(single);
             let length = length.and_then(|length| u8::try_from(length).ok());
             let around = length.and_then(|length| Prefix::around(single.first(), length));
-            // Field validation reports an address that is not the start of its block.
+            // If the address is not the start of its block, keep its host bits, so that field validation reports it.
             match (around, length) {
                 (Some(around), _) if around.first() == single.first() => {
                     Value::from(around.to_string())
@@ -328,7 +332,7 @@ impl KubeObjectTranslator {
                 _ => Value::from(single.to_string()),
             }
         });
-        // Field validation reports text that is not an address.
+        // Pass on text that is not an address unchanged, so that field validation reports it.
         self.set_request_field("cidr", "spec.address", Some(cidr.unwrap_or(address)));
     }
 
@@ -338,13 +342,14 @@ impl KubeObjectTranslator {
         }
     }
 
-    /// The object's annotations, and the reserved ones with what ipamd has no field for.
+    /// Sets the request's `annotations` to the object's own annotations, plus the reserved annotations that store the
+    /// data for which ipamd has no field.
     fn translate_annotations(&mut self, namespace: Option<&str>) {
         const ANNOTATIONS_PATH: &str = "metadata.annotations";
         let mut stated = match self.metadata.remove("annotations") {
             None | Some(Value::Null) => Map::new(),
             Some(Value::Object(stated)) => stated,
-            // Field validation reports the type.
+            // Pass on a value that is not an object, so that field validation reports its type.
             other => return self.set_request_field("annotations", ANNOTATIONS_PATH, other),
         };
         stated.remove(BLOCK_ANNOTATION);
@@ -384,7 +389,8 @@ impl KubeObjectTranslator {
         );
     }
 
-    /// The garbage collector needs all four fields to find an owner.
+    /// Rejects an owner reference without `apiVersion`, `kind`, `name` or `uid`. The garbage collector needs all four
+    /// to find the owner.
     fn check_owner_references(&mut self) {
         let owners = self
             .metadata
@@ -406,7 +412,7 @@ impl KubeObjectTranslator {
     }
 
     fn move_spec_field(&mut self, there: &str, here: &'static str) {
-        // Go clients write an unset string as an empty one.
+        // Treat an empty string as absent, because Go clients write an unset string that way.
         let value = self.spec.remove(there).filter(|value| value != "");
         self.set_request_field(here, &format!("spec.{there}"), value);
     }

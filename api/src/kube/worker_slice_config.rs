@@ -13,10 +13,10 @@ use super::{slice_config, slice_ipam};
 /// The label with the kind and name of the slice. A longer value continues in the labels `KEY-1`, `KEY-2` and so on.
 const OWNER_LABEL: &str = "kubeslice-controller-resource-name";
 const OWNER_LABEL_BYTES_MAX: usize = 63;
-/// A label of the slice is not copied if its key contains one of these.
+/// Substrings of label keys. A slice's label whose key contains any of them is not copied to the `WorkerSliceConfig`.
 const UNCOPIED_KEY_PARTS: [&str; 2] = ["kubeslice-", "kubernetes.io"];
 
-/// The kind.
+/// The names, verbs, fields and columns of the kind `WorkerSliceConfig`.
 pub static KIND: Kind = Kind {
     group: KUBESLICE_WORKER,
     name: "WorkerSliceConfig",
@@ -45,12 +45,13 @@ pub static KIND: Kind = Kind {
     selectable: &["spec.sliceName"],
 };
 
-/// The name of a cluster's object. It is ambiguous: `a-b` and `c` have the same one as `a` and `b-c`.
+/// Returns the name of a cluster's `WorkerSliceConfig`. The name is ambiguous: the slice `a-b` with the cluster `c`
+/// gives the same name as the slice `a` with the cluster `b-c`.
 pub fn name(slice: &str, cluster: &str) -> String {
     format!("{slice}-{cluster}")
 }
 
-/// The labels that identify a cluster's object.
+/// Returns the labels that identify a cluster's `WorkerSliceConfig`.
 pub fn identifying_labels(tenant: &Name, slice: &str, cluster: &str) -> Labels {
     let fixed = [
         ("original-slice-name", slice),

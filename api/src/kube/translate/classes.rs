@@ -22,7 +22,7 @@ impl KubeObjectTranslator {
     pub(super) fn translate_class(mut self) -> Result<Translation, Vec<FieldProblem>> {
         let name = self.metadata.remove("name");
         self.set_request_field("name", "metadata.name", name);
-        // Go clients write an unset field as an empty or zero value.
+        // Drop empty and zero values, because Go clients write unset fields that way.
         let unset = [Value::Null, json!(""), json!(0), json!({})];
         self.spec.retain(|_, value| !unset.contains(value));
         for (field, allowed) in UNSUPPORTED_CLASS_FIELDS {
@@ -133,7 +133,8 @@ impl KubeObjectTranslator {
         );
     }
 
-    /// Every part is stated, so that an edit replaces all of them.
+    /// Translates `spec.reservations`. Missing parts are sent as `null`, so that an edit replaces all three parts
+    /// instead of merging them.
     fn translate_reservations(&mut self) {
         let mut parts = self.take_spec_object("reservations");
         parts.retain(|_, value| !value.is_null() && *value != 0);

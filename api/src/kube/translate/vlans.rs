@@ -11,7 +11,8 @@ impl KubeObjectTranslator {
         self.move_spec_field("vlanRanges", "vlanRanges");
         let text = self.spec.get("vlan").and_then(Value::as_str);
         let request = match text.filter(|text| !text.is_empty()).map(str::parse) {
-            // The label has the ID of an existing pool, or of a saved copy.
+            // For `next`, reuse the ID in the label `vlan` if there is one. The object of an existing pool, or a saved
+            // copy of it, has that label.
             Some(Ok(VlanRequest::Next)) => {
                 let label = self.fields.get("labels").and_then(|all| all[KEY].as_str());
                 let id = label.and_then(id_in_text);

@@ -8,10 +8,10 @@ use crate::parse;
 use crate::pool::status::FormerAddresses;
 use crate::validation::{RequestValidator, ValidationResult, validate_each};
 
-/// Maximum number of blocks of an alias in a request.
+/// Maximum number of CIDRs that a request may give for one alias.
 const ALIAS_CIDRS_MAX: usize = 256;
 
-/// The blocks of a root pool.
+/// Parses the field `cidrs` of a pool, including each CIDR's optional subnet and gateway.
 pub(crate) fn parse_pool_cidrs(
     check: &mut RequestValidator,
     cidrs: &[PoolCidr],
@@ -35,7 +35,7 @@ pub(crate) fn parse_pool_cidrs(
     })
 }
 
-/// Tenants that may use a pool, or `*` alone.
+/// Parses a `sharedWith` list: the names of the tenants that may use a pool, or `*` alone for all tenants.
 pub(super) fn parse_sharing(
     check: &mut RequestValidator,
     field: &str,
@@ -72,7 +72,7 @@ pub(super) fn parse_aliases(
     })
 }
 
-/// Addresses to exclude, with the reason.
+/// Parses an entry of a pool's `exclude`: its addresses and its optional reason.
 pub(super) fn parse_exclusion(
     check: &mut RequestValidator,
     field: &str,

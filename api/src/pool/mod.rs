@@ -1,6 +1,7 @@
 //! The fields of a pool in the HTTP API, and their conversion to and from the allocator's `PoolSpec`.
 //!
-//! Every conversion here is exhaustive, so a new field does not compile until each has it. See `CONTRIBUTING.md`.
+//! Every conversion here is exhaustive, so a new field does not compile until every conversion handles it. See
+//! `CONTRIBUTING.md`.
 
 pub(crate) mod lists;
 mod request;
@@ -28,42 +29,49 @@ use crate::scalar::{Cidr, Time};
 use crate::vlan::VlanRequest;
 
 resource! {
-    /// A request to create a pool: a root pool with `cidrs`, or a child of `parent` with `prefixLength`, `cidr` or `cidrs`.
-    /// Repeating it with the same content returns 200.
+    /// A request to create a pool. A root pool needs `cidrs`. A child pool needs `parent`, and one of `prefixLength`,
+    /// `cidr` and `cidrs`. Repeating the request with the same content returns 200.
     request PoolCreate {
-        /// Its name, unique in its tenant.
+        /// The pool's name, unique in its tenant.
         #[schema(value_type = crate::inline_schemas::Name)]
         pub name: String,
-        /// Former names, as in `status.aliases` of an exported pool. Only for a new pool.
+        /// The pool's former names, for recreating an exported pool: copy them from its `status.aliases`. Not allowed
+        /// in an edit.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub aliases: Vec<Alias>,
-        /// `status.cidrs` of an exported pool. The new pool gets these subnets and gateways, unless the request sets others, and a
-        /// parent of the same tenant accepts it even against its policy. Only for a new pool.
+        /// The subnets and gateways of an exported pool, copied from its `status.cidrs`. The new pool gets them unless
+        /// the request sets others. With this field, a parent of the same tenant accepts the pool even if the parent's
+        /// policy would refuse it. Not allowed in an edit.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub resolved_cidrs: Vec<ResolvedCidr>,
-        /// The program that manages it: `CNI`, `Kubernetes`, `LoadBalancers`, `NodeCIDRs` or `Terraform`. In an edit, `null` removes the manager.
+        /// The program that manages the pool: `CNI`, `Kubernetes`, `LoadBalancers`, `NodeCIDRs` or `Terraform`. In an
+        /// edit, `null` removes the manager.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub manager: Option<String>,
-        /// `status.formerAddresses` of an exported pool. In an edit they replace the pool's own.
+        /// The former addresses of an exported pool, copied from its `status.formerAddresses`. In an edit, the list
+        /// replaces the pool's former addresses.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub former_addresses: Option<Vec<FormerAddresses>>,
-        /// `status.takenFrom` of an exported pool.
+        /// The names of the pools from which an exported pool has taken over claims, copied from its
+        /// `status.takenFrom`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub taken_from: Vec<String>,
-        /// In an edit of `dhcpRanges`: for how many seconds the addresses that leave a range stay reserved. Use the DHCP server's
-        /// longest lease. If absent, they stay until they are reclaimed.
+        /// How long addresses that an edit removes from `dhcpRanges` stay reserved, in seconds. Use the DHCP server's
+        /// longest lease time. If absent, they stay reserved until you free them with `reclaim`. Allowed only in an
+        /// edit that sets `dhcpRanges`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub dhcp_grace_seconds: Option<u32>,
-        /// In an edit: frees the entries of `status.formerAddresses` in these CIDRs, addresses or `first-last` ranges.
+        /// The CIDRs, addresses or `first-last` ranges in which to free the pool's former addresses
+        /// (`status.formerAddresses`). Allowed only in an edit.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub reclaim: Vec<String>,
     }
     /// A pool. The top-level fields are its configuration; `status` has the effective values and the usage.
     view Pool {
-        /// Its name, unique in its tenant.
+        /// The pool's name, unique in its tenant.
         #[schema(value_type = crate::inline_schemas::Name)]
         pub name: Name,
-        /// Its tenant. Present in lists across tenants.
+        /// The tenant that owns the pool. Present only in lists across tenants.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(value_type = Option<String>)]
         pub tenant: Option<Name>,
@@ -72,20 +80,23 @@ resource! {
     /// The address space (routing domain) of a root pool. Defaults to `default`. Immutable.
     #[schema(value_type = Option<String>)]
     space: Option<String> as Option<Name>,
-    /// The CIDRs of a root pool: at least one, all of one family, and none overlapping another root pool in the same tenant and
-    /// space. An edit must list all of them, and cannot remove one that is in use. With `parent`: the blocks of a child pool
-    /// that has several, which only a resize changes.
+    /// The pool's CIDRs. A root pool needs at least one. They must be of one family, and must not overlap another root
+    /// pool in the same tenant and space. An edit must list all CIDRs, and cannot remove a CIDR that is in use. A child
+    /// pool uses this field if it has several blocks, and only a resize can change those.
     cidrs: Vec<PoolCidr>,
-    /// The expected address family; the request is refused if the CIDRs have another. Immutable.
+    /// The expected address family. If set, the request is refused if the pool's CIDRs are of the other family.
+    /// Immutable.
     #[schema(value_type = crate::inline_schemas::Family)]
     family: Option<Family>,
-    /// The pool from which a child pool is carved. Immutable.
+    /// The pool from which this child pool takes its addresses. Absent for a root pool. Immutable.
     parent: Option<PoolRef>,
-    /// The prefix length of a child pool, which gets the next free block. Immutable.
+    /// For a child pool: the prefix length of its block. The pool gets the parent's next free block of that length.
+    /// Immutable.
     prefix_length: Option<u8>,
-    /// The exact block of a child pool. Immutable.
+    /// For a child pool: the exact block to take from the parent, instead of `prefixLength`. Immutable.
     cidr: Option<String> as Option<Cidr>,
-    /// The owner of a child pool: a `/`-separated key with the broadest part first. Immutable.
+    /// The optional owner of a child pool: a `/`-separated key with the broadest part first, such as `node-1/eth0`.
+    /// Immutable.
     #[schema(value_type = Option<String>)]
     owner: Option<String> as Option<Owner>,
     /// The smallest prefix length (the largest block) that a claim may ask for. Defaults to that of the pool's largest CIDR.
@@ -98,86 +109,102 @@ resource! {
     /// after the previous choice (`NextFit`), or one from the emptiest CIDR (`LeastUtilized`).
     #[schema(value_type = crate::inline_schemas::Strategy)]
     strategy: Option<Strategy> as always Strategy,
-    /// In a pool of single addresses: reserve those that no host can use. These are the network and broadcast addresses in IPv4,
-    /// and the subnet-router anycast address in IPv6.
+    /// Whether a pool of single addresses reserves the addresses that no host can use: the network and broadcast
+    /// addresses in IPv4, and the subnet-router anycast address in IPv6.
     usable_only: bool,
-    /// Refuse CIDRs that are not private (RFC 1918, RFC 4193).
+    /// Whether the pool refuses CIDRs that are not private (RFC 1918, RFC 4193).
     private_only: bool,
-    /// Accept no new claims. Existing allocations stay, and can be released.
+    /// Whether the pool refuses new claims. Existing allocations stay, and can be released.
     drain: bool,
-    /// The other tenants that may allocate claims and child pools from it. `["*"]` means all, and an empty list none.
+    /// The other tenants that may create claims and child pools in this pool. `["*"]` means all tenants. By default the
+    /// pool is not shared.
     shared_with: Vec<String>,
-    /// Its rank among the pools that match a selector, lowest first. Defaults to 100.
+    /// The pool's rank among the pools that match a claim's selector. The pool with the lowest value is tried first.
+    /// Defaults to 100.
     #[schema(maximum = 1000)]
     priority: Option<u16>,
     /// Addresses that are never allocated.
     exclude: Vec<Exclusion>,
-    /// The on-link prefix that holders configure. Defaults to the CIDR itself.
+    /// The subnet (on-link prefix) that holders configure on their interfaces. A new child pool copies its parent's
+    /// `subnet`. If none is set, each CIDR of the pool is its own subnet.
     subnet: Option<String> as Option<Cidr>,
-    /// The gateway that holders configure: `first`, `last`, an address of the subnet or a link-local address. `off`
-    /// means no gateway, even if the parent has one.
+    /// The gateway that holders configure: `first` or `last` for the subnet's first or last usable address, an address
+    /// in the subnet, or a link-local address. `off` means no gateway, even if the parent has one.
     gateway: Option<String>,
-    /// The routes that holders add, in order; at most 64. If `routes`, `dns`, `mtu` or `parameters` is absent, it is inherited from
-    /// the parent.
+    /// The routes that holders configure, in order; at most 64. If absent, the pool inherits its parent's routes.
     routes: Option<Vec<Route>>,
-    /// The DNS resolver configuration for holders.
+    /// The DNS resolver configuration for holders. If absent, the pool inherits its parent's.
     dns: Option<Dns>,
-    /// The MTU of a holder's interface, in bytes: at least 68 in an IPv4 pool, 1280 in an IPv6 pool.
+    /// The MTU of a holder's interface, in bytes: at least 68 in an IPv4 pool, 1280 in an IPv6 pool. If absent, the
+    /// pool inherits its parent's.
     #[schema(minimum = 68, maximum = 65535)]
     mtu: Option<u32>,
-    /// At most 16 key-value pairs for holders, such as `interface` or `gatewayMac`. The server interprets only `vlan`.
+    /// At most 16 key-value pairs for holders, such as `interface` or `gatewayMac`. The server interprets only the key
+    /// `vlan`. If absent, the pool inherits its parent's.
     parameters: Option<Labels>,
     /// The grace period in seconds: how long a released block is kept for its previous holder. Defaults to 0.
     grace_seconds: Option<u32>,
-    /// What happens to a released block after the grace period: `Delete` frees it, and `Retain` keeps it for its holder until it
-    /// is reclaimed. Defaults to `Delete`.
+    /// What happens to a released block. `Delete` frees the block after the grace period. `Retain` ignores
+    /// `graceSeconds`, and keeps the block for its last holder until an operator reclaims it or a retention limit, such
+    /// as `maxRetentionSeconds`, has passed. Defaults to `Delete`.
     #[schema(value_type = crate::inline_schemas::ReclaimPolicy)]
     reclaim_policy: Option<ReclaimPolicy>,
     /// The longest `graceSeconds` that a claim may set. Defaults to the pool's own `graceSeconds`.
     max_grace_seconds: Option<u32>,
-    /// Whether a claim may set the reclaim policy `Retain`. By default only if that is the pool's own policy.
+    /// Whether a claim may set the reclaim policy `Retain`. By default this is allowed only if the pool's own
+    /// `reclaimPolicy` is `Retain`.
     allow_retain: Option<bool>,
-    /// The longest lease in seconds, and the default for claims that set none. If absent, claims need no lease.
+    /// The longest lease that a claim may have, in seconds. A claim that sets no `ttlSeconds` gets a lease of this
+    /// length. If absent, claims need no lease.
     max_ttl_seconds: Option<u32>,
-    /// Its labels.
+    /// The pool's labels, by which a claim's `poolSelector` and list filters can select it.
     labels: Labels as always Labels,
-    /// Its annotations.
+    /// The pool's annotations: key-value pairs that selectors do not test.
     annotations: Labels,
     /// A description of at most 1,024 bytes.
     description: String,
-    /// For a child pool: once it has been empty for this many seconds, it is deleted and its block returns to the parent. If
-    /// absent, it stays.
+    /// How long a child pool may be empty, in seconds, before it is deleted and its block returns to the parent. If
+    /// absent, an empty pool is kept.
     keep_empty_seconds: Option<u32>,
-    /// Spread the blocks over the pool, so that each can grow in place (RFC 3531). Needs the strategy `FirstFit`.
+    /// Whether the pool spreads its blocks over its addresses, so that each block has room to grow in place (RFC 3531).
+    /// Needs the strategy `FirstFit`.
     sparse: bool,
-    /// The classes that it offers: at most 64, of its own family and without a parent. They need not exist yet.
+    /// The classes whose claims the pool serves; at most 64. Each class must have the pool's address family and no
+    /// parent class. The classes need not exist yet.
     classes: Vec<String>,
-    /// A value for each role, such as `location`. It serves only claims of a class whose scope has all of them.
+    /// The pool's scope: a value for each scope role, such as `{"location": "fra"}`. The pool serves a claim of a class
+    /// only if the claim's scope has all these values.
     scope: Labels,
-    /// The class whose pool for `scope` this child pool is. Set when a claim carves the pool. Immutable, and so is its `scope`.
+    /// The class for which this child pool was created, to serve the claims with the pool's `scope`. ipamd sets it when
+    /// a claim first needs the pool. Absent for other pools. Immutable, and so is the `scope` of such a pool.
     #[schema(value_type = Option<String>)]
     carved_for: Option<String> as Option<Name>,
     /// Blocks at the ends of each CIDR that are never allocated.
     reservations: Option<Reservations>,
     /// The longest time in seconds for which a released block is kept under `Retain`. If absent, there is no limit.
     max_retention_seconds: Option<u32>,
-    /// Let claims get the network, broadcast and anycast addresses of a subnet that has a gateway. By default they get one only if
-    /// they ask for it.
+    /// Whether the pool may choose the network, broadcast and anycast addresses of a subnet that has a gateway. By
+    /// default a claim gets such an address only if it requests it as its `cidr`.
     all_addresses: bool,
-    /// The ranges that a DHCP server leases from, each `first-last` or a CIDR; at most 256. ipamd chooses no address in them.
+    /// The ranges from which a DHCP server leases addresses, each as `first-last` or a CIDR; at most 256. ipamd never
+    /// chooses an address in these ranges.
     dhcp_ranges: Vec<String>,
-    /// Return a block in its grace period only to a claim of the same name and owner. By default any claim of the owner can get it.
+    /// Whether a block in its grace period returns only to a claim with the same name and owner. By default any claim
+    /// of the same owner can get the block.
     return_by_name: bool,
-    /// The load balancer controllers that may claim from it and from its descendants; at most 1,000. After a restore, it stays
-    /// closed until each of them has reported without conflicts.
+    /// The load balancer controllers that may claim from the pool and its descendants; at most 1,000. After a restore,
+    /// the pool stays closed until each listed controller has reported without conflicts.
     controllers: Vec<String>,
-    /// Its VLAN ID, unique in its `vlanDomain`. A request may also say `"next"` for the lowest free one, and `{"sameAs": POOL}` or
-    /// `{"shared": ID}` to share one. The label `vlan` repeats it. `status.vlan` has the effective ID.
+    /// The pool's own VLAN ID, unique in its VLAN domain. Instead of an ID, a request may have `"next"` for the lowest
+    /// free ID, or `{"sameAs": POOL}` or `{"shared": ID}` to share an ID with another pool. The label `vlan` gets the
+    /// same ID. `status.vlan` has the effective ID, which may be inherited.
     vlan: Option<VlanRequest> as Option<u16>,
-    /// The layer 2 domain of the pool and its descendants, such as the name of a site. It is independent of the space.
+    /// The layer 2 domain in which the VLAN IDs of the pool and its descendants are unique, such as the name of a site.
+    /// The domain is independent of the address space.
     #[schema(value_type = Option<String>)]
     vlan_domain: Option<String> as Option<Name>,
-    /// The IDs from which `next` chooses, such as `100-199`; at most 64 ranges. Defaults to the parent's, or else to 1-4094.
+    /// The ranges of VLAN IDs from which `"vlan": "next"` chooses, such as `100-199`; at most 64 ranges. Defaults to
+    /// the parent's ranges, or else to 1-4094.
     vlan_ranges: Vec<String>,
 }
 
@@ -187,7 +214,7 @@ impl Pool {
         self.status.allocated_cidrs.iter().map(|cidr| cidr.0)
     }
 
-    /// The pool is closed after a restore.
+    /// Whether the pool is closed after a restore.
     pub fn is_closed(&self) -> bool {
         self.closed_since().is_some()
     }
@@ -214,7 +241,8 @@ impl Pool {
             || (self.shared_with.iter()).any(|with| with == "*" || with == tenant.as_str())
     }
 
-    /// The program that manages it. A server of 0.4.0 or earlier shows only the legacy keys.
+    /// Returns the program that manages the pool, if any. A server of version 0.4.0 or earlier sends no
+    /// `status.manager`, so the legacy label and annotation keys are the fallback.
     pub fn manager(&self) -> Option<command::Manager> {
         match &self.status.manager {
             Some(shown) => parse::manager(shown).ok(),
@@ -225,7 +253,7 @@ impl Pool {
         }
     }
 
-    /// Adds the tenant, for a list across tenants.
+    /// Converts a pool's view to a response that includes its `tenant`, for a list across tenants.
     pub fn with_tenant(view: &PoolView) -> Self {
         Self {
             tenant: Some(view.spec.tenant.clone()),
@@ -323,13 +351,15 @@ impl From<&PoolView> for Pool {
     }
 }
 
-/// Whether to show the gateway as an address instead of its rule. After an edit that left the gateway in place, the rule would give
-/// a copy of the pool a different one. Only for pools of single addresses, since other pools pass the rule on to their children.
+/// Whether a response shows the gateway as an address instead of as a rule such as `last`. This is needed after an edit
+/// that left the gateway in place, because the rule would give a copy of the pool a different gateway. It applies only
+/// to pools of single addresses, since other pools pass the rule on to their children.
 fn shows_gateway_as_address(view: &PoolView, cidr: &view::PoolCidrView) -> bool {
     cidr.gateway_stays && view.default_prefix_length == Some(view.family.bits())
 }
 
-/// A listed CIDR as configured. If there are several, it includes a gateway that stayed in place after an edit.
+/// Converts an entry of a pool's `cidrs` for a response. If the pool has several CIDRs, and an edit left this CIDR's
+/// gateway in place, the entry shows the gateway as an address.
 fn cidr_for_response(view: &PoolView, stated: &command::PoolCidr) -> PoolCidr {
     let mut cidr = PoolCidr::from(stated);
     if let [_, _, ..] = &*view.cidrs {

@@ -19,7 +19,7 @@ use crate::vlan;
 use super::PoolCreate;
 
 impl PoolCreate {
-    /// The fields that a new pool and an edit have in common.
+    /// Parses the fields that a new pool and an edit have in common into a `PoolSpec`.
     pub(crate) fn parse_spec(
         &self,
         check: &mut RequestValidator,
@@ -89,7 +89,8 @@ impl PoolCreate {
                 routes: routes.transpose()?.map(Into::into),
                 dns: dns.transpose()?.map(Into::into),
                 mtu: self.mtu,
-                // The state machine checks their bounds, which apply to the merged result.
+                // The limits of the parameters are not checked here. They apply to the result of a merge patch, so the
+                // state machine checks them.
                 parameters: self
                     .parameters
                     .as_ref()
@@ -142,7 +143,7 @@ impl PoolCreate {
         })
     }
 
-    /// The changes in a merge patch.
+    /// Converts a pool's merge patch to a list of changes, one for each field in `stated`.
     pub(crate) fn parse_changes(
         &self,
         check: &mut RequestValidator,
@@ -177,7 +178,8 @@ impl PoolCreate {
                 command::DhcpRange::PER_POOL_MAX,
             )
             .and_then(|()| check.parse_list_field("reclaim", &self.reclaim, parse::range));
-        // The fields above validate the source of its blocks.
+        // Give `parse_spec` a placeholder source. The patch's `space`, `parent`, `cidr` and `cidrs` were already parsed
+        // above.
         let source = PoolSource::Root {
             space: None,
             cidrs: Vec::new(),

@@ -19,113 +19,132 @@ use crate::vlan;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PoolStatus {
-    /// `Ready`; `Draining` if it accepts no new claims; or `Exhausted` if no block of its default length is free (without a default
-    /// length: no address).
+    /// The pool's phase: `Draining` if it accepts no new claims, `Exhausted` if no block of its default prefix length
+    /// is free, and otherwise `Ready`. A pool without a default length is `Exhausted` if no address is free.
     #[schema(value_type = crate::inline_schemas::PoolPhase)]
     pub phase: PoolPhase,
     /// The pool's CIDRs.
     #[serde(rename = "allocatedCIDRs")]
     pub allocated_cidrs: Vec<Cidr>,
-    /// The same CIDRs, each with its subnet and gateway.
+    /// The pool's CIDRs, each with its effective subnet and gateway.
     pub cidrs: Vec<ResolvedCidr>,
-    /// Its address space (routing domain).
+    /// The pool's address space (routing domain).
     #[schema(value_type = String)]
     pub space: Name,
-    /// The address family.
+    /// The address family of the pool's CIDRs.
     #[schema(value_type = crate::inline_schemas::Family)]
     pub family: Family,
-    /// The names that its addresses had before a rename, split or merge.
+    /// The names that the pool's addresses had before a rename, split or merge. Claims and reads may still use these
+    /// names. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<Alias>,
-    /// Present if the requested name is an alias: the pools that have its addresses. The settings are those of the first, and the
-    /// figures are the sums over these whole pools.
+    /// The pools that have the addresses of the requested name, if that name is an alias; otherwise absent. For an
+    /// alias, the response shows the settings of the first pool, and counts that are summed over all of these pools in
+    /// full.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<String>)]
     pub alias_of: Vec<Name>,
-    /// The program that manages it: `CNI`, `Kubernetes`, `LoadBalancers`, `NodeCIDRs` or `Terraform`. Later versions may add values.
+    /// The program that manages the pool: `CNI`, `Kubernetes`, `LoadBalancers`, `NodeCIDRs` or `Terraform`. Later
+    /// versions may add values. Absent if no program manages the pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manager: Option<String>,
-    /// The names by which the hosts that it has taken in know their pool.
+    /// The names of the pools from which this pool took over claims when it was inserted. A request that repeats such a
+    /// claim may still name the old pool. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<String>)]
     pub taken_from: Vec<Name>,
-    /// The addresses that stay reserved because hosts may still use them. Absent before state version 6.
+    /// The pool's former gateway, network, broadcast, anycast and DHCP addresses, which stay reserved because hosts may
+    /// still use them. Absent before state version 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_addresses: Option<Vec<FormerAddresses>>,
-    /// What a DHCP server may lease: `dhcpRanges` without the claims, gateways and unusable addresses in them.
+    /// The ranges that a DHCP server may lease: `dhcpRanges` without the claims, gateways and unusable addresses in
+    /// them. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leasable_ranges: Vec<String>,
-    /// `private` or `shared`.
+    /// `shared` if the pool is shared with other tenants through `sharedWith`, and otherwise `private`.
     pub visibility: String,
-    /// The effective minimum prefix length.
+    /// The smallest prefix length (the largest block) that a claim may request: the pool's `minPrefixLength`, or its
+    /// default.
     pub min_prefix_length: u8,
-    /// The effective maximum prefix length.
+    /// The largest prefix length (the smallest block) that a claim may request: the pool's `maxPrefixLength`, or its
+    /// default.
     pub max_prefix_length: u8,
-    /// The effective default prefix length. Absent if a claim must specify its length.
+    /// The prefix length of a claim that specifies none. Absent if a claim must specify its length.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_prefix_length: Option<u8>,
-    /// The routes that holders get. Like `dns`, `mtu` and `parameters`, this is the pool's own value, or else that of its nearest
-    /// ancestor that sets one.
+    /// The routes that holders get: the pool's own, or else those of its nearest ancestor that sets `routes`. Absent if
+    /// no such pool sets them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routes: Option<Vec<Route>>,
-    /// The DNS resolver configuration.
+    /// The DNS resolver configuration that holders get: the pool's own, or else that of its nearest ancestor that sets
+    /// `dns`. Absent if no such pool sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dns: Option<Dns>,
-    /// The MTU of the holder's interface, in bytes.
+    /// The MTU of a holder's interface, in bytes: the pool's own, or else that of its nearest ancestor that sets `mtu`.
+    /// Absent if no such pool sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mtu: Option<u32>,
-    /// Key-value pairs for the holder. The server does not interpret them.
+    /// The key-value pairs that holders get: the pool's own, or else those of its nearest ancestor that sets
+    /// `parameters`. The server interprets only the key `vlan`. Absent if no such pool sets them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parameters: Option<Labels>,
-    /// The VLAN ID: that of its field, parameter or label `vlan`, or else its nearest ancestor's.
+    /// The pool's effective VLAN ID. It comes from the pool's own field, parameter or label `vlan`, or else from its
+    /// nearest ancestor that has an ID. Absent if there is no valid ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vlan: Option<u16>,
-    /// Whether `vlan` is an ancestor's.
+    /// Whether the ID in `vlan` is inherited from an ancestor pool.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schema(default = false)]
     pub vlan_inherited: bool,
-    /// The effective layer 2 domain.
+    /// The layer 2 domain in which the pool's VLAN ID is unique: its own `vlanDomain`, or an inherited one. Absent if
+    /// the pool is in no domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub vlan_domain: Option<Name>,
-    /// The effective VLAN ranges.
+    /// The ranges of VLAN IDs from which `"vlan": "next"` chooses: the pool's own `vlanRanges`, or inherited ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vlan_ranges: Vec<String>,
-    /// Its own parameter or label `vlan`, if that is no ID.
+    /// The value of the pool's own parameter or label `vlan`, if that value is not a valid VLAN ID. Absent otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub invalid_vlan: Option<String>,
-    /// The capacity in addresses.
+    /// The pool's size and usage, in numbers of addresses.
     pub capacity: Capacity,
-    /// The capacity in blocks of the default length.
+    /// The pool's size and free space, in blocks of its default prefix length. Absent if the pool has no default
+    /// length.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blocks: Option<Blocks>,
-    /// (allocated + released) / (total − reserved).
+    /// The share of the pool's unreserved addresses that is allocated or kept after a release, from 0 to 1. In terms of
+    /// `capacity`: (allocated + released) / (total − reserved).
     pub utilization: Ratio,
-    /// How close it is to refusing claims: what claims have taken, divided by that plus what they can still get. Child pools count
-    /// only if claims carved them. Absent if it cannot run out, like a site with only subnets or a host's block.
+    /// How close the pool is to refusing claims, from 0 to 1: the addresses that claims have taken, divided by those
+    /// plus the addresses that claims can still get. A child pool counts as taken only if ipamd created it for a claim.
+    /// Absent if the pool cannot run out, such as a site that only contains subnets, or a per-host block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fullness: Option<Ratio>,
-    /// 1 − largest free block / free.
+    /// How scattered the pool's free addresses are, from 0 to 1: 1 − (size of the largest free block / number of free
+    /// addresses).
     pub fragmentation: Ratio,
     /// The prefix length of the largest free block. Absent if nothing is free.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub largest_free_prefix_length: Option<u8>,
-    /// How many child pools it has.
+    /// The number of the pool's direct child pools.
     pub children: u64,
-    /// Its claims by phase.
+    /// The number of the pool's claims in each phase.
     pub claims: ClaimCounts,
-    /// Number of claims and child pools that its current policy would not allow.
+    /// The number of claims and child pools that the pool's current settings would not allow, such as a claim on an
+    /// excluded address. They keep their blocks.
     #[serde(default)]
     pub out_of_policy: u64,
-    /// The revision at which it was created or last edited.
+    /// The revision at which the pool was created or last edited.
     pub revision: u64,
-    /// The revision at which its allocations last changed.
+    /// The revision at which the pool's allocations last changed.
     pub content_revision: u64,
-    /// When it was created.
+    /// When the pool was created.
     pub created_at: Time,
-    /// When it was last edited.
+    /// When the pool was last edited.
     pub updated_at: Time,
-    /// Kubernetes-style conditions.
+    /// The pool's conditions, in the format of Kubernetes. `Allocated` is always present. `Closed`, `Draining`,
+    /// `Exhausted`, `OutOfPolicy` and `UnreachableNextHop` are present only while they apply.
     pub conditions: Vec<Condition>,
 }
 
@@ -133,33 +152,37 @@ pub struct PoolStatus {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ResolvedCidr {
-    /// The block.
+    /// The CIDR from which the pool allocates.
     pub cidr: Cidr,
-    /// The on-link prefix.
+    /// The subnet (on-link prefix) that holders in this CIDR configure.
     pub subnet: Cidr,
-    /// The gateway, if there is one.
+    /// The gateway that holders in this CIDR configure. Absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub gateway: Option<Address>,
-    /// The gateway setting that child pools and wider claims inherit.
+    /// The gateway setting that child pools and claims wider than one address inherit: `first`, `last`, `off` or an
+    /// address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub gateway_rule: Option<GatewayRule>,
-    /// Whether child pools share the subnet. Omitted before state version 5.
+    /// Whether child pools share this CIDR's subnet, instead of being subnets of their own. Absent before state version
+    /// 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flat: Option<bool>,
 }
 
-/// Addresses that a pool no longer needs, but keeps reserved.
+/// Addresses that a pool used for a gateway, a DHCP range or a subnet's special addresses. They stay reserved, because
+/// hosts may still use them in that way.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FormerAddresses {
-    /// An address or, of a DHCP range, a CIDR or `first-last`.
+    /// The reserved address. For a former DHCP range, this may also be a CIDR or a range `first-last`.
     pub addresses: String,
-    /// What they were: `DhcpRange`, `Gateway`, `NetworkAddress`, `BroadcastAddress` or `AnycastAddress`. All but the first are also
-    /// entries of `exclude`. Later versions may add values.
+    /// What the addresses were used as: `DhcpRange`, `Gateway`, `NetworkAddress`, `BroadcastAddress` or
+    /// `AnycastAddress`. Except for `DhcpRange`, they also appear in the pool's `exclude`. Later versions may add
+    /// values.
     pub was: String,
-    /// When they are freed. Absent if an operator must reclaim them.
+    /// When the addresses become free. Absent if an operator must reclaim them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reclaim_at: Option<Time>,
 }
@@ -218,45 +241,45 @@ impl From<&ResolvedCidr> for ExportedCidr {
     }
 }
 
-/// A pool's addresses: `total = allocated + released + reserved + available`.
+/// The numbers of a pool's addresses, by state: `total = allocated + released + reserved + available`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Capacity {
-    /// All addresses.
+    /// The number of addresses in the pool's CIDRs.
     pub total: Decimal,
-    /// Held by claims and child pools.
+    /// The number of addresses that claims and child pools hold.
     pub allocated: Decimal,
-    /// The part of `allocated` whose use is confirmed.
+    /// The number of allocated addresses whose holders have confirmed their use. They are included in `allocated`.
     pub in_use: Decimal,
-    /// Released, but still kept for their previous holders.
+    /// The number of addresses that were released, but are still kept for their last holders.
     pub released: Decimal,
-    /// Excluded or reserved.
+    /// The number of addresses that are excluded or reserved.
     pub reserved: Decimal,
-    /// Free.
+    /// The number of free addresses.
     pub available: Decimal,
 }
 
-/// A pool in blocks of its default length.
+/// A pool's size and free space, counted in blocks of its default prefix length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Blocks {
-    /// The default prefix length.
+    /// The prefix length of the counted blocks, which is the pool's default prefix length.
     pub prefix_length: u8,
-    /// The total number of such blocks.
+    /// The total number of blocks of the default prefix length in the pool.
     pub total: Decimal,
-    /// How many can still be claimed.
+    /// The number of blocks of the default prefix length that claims can still get.
     pub available: Decimal,
 }
 
-/// Claims of a pool by phase.
+/// The numbers of a pool's claims, by phase.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClaimCounts {
-    /// Claims that are not released.
+    /// The number of claims that are not released, including confirmed claims.
     pub allocated: u64,
-    /// The part of `allocated` whose use is confirmed.
+    /// The number of claims whose holders have confirmed their use. They are included in `allocated`.
     pub in_use: u64,
-    /// Released claims whose blocks are still kept for their previous holders.
+    /// The number of released claims whose blocks are still kept for their last holders.
     pub released: u64,
 }
 
@@ -331,7 +354,7 @@ impl From<&PoolView> for PoolStatus {
 pub(super) const CLOSED_CONDITION: &str = "Closed";
 /// The condition of a pool that is draining or closed.
 pub(super) const DRAINING_CONDITION: &str = "Draining";
-/// The condition of a pool whose hosts cannot add one of their routes.
+/// The type of the condition that says that a pool's hosts cannot reach the next hop of one of their routes.
 pub const UNREACHABLE_NEXT_HOP_CONDITION: &str = "UnreachableNextHop";
 
 fn pool_conditions(view: &PoolView) -> Vec<Condition> {

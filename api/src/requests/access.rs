@@ -43,23 +43,23 @@ pub struct TokenCreate {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BindingCreate {
-    /// Its name.
+    /// The binding's name.
     #[schema(value_type = crate::inline_schemas::Name)]
     pub name: String,
-    /// The issuer of the tokens, for a subject or a group.
+    /// The issuer of the caller's JWTs. Required with `subject` or `group`, and not allowed with `certificate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer: Option<String>,
-    /// The subject, such as `system:serviceaccount:NAMESPACE:NAME`.
+    /// The JWT subject that gets the roles, such as `system:serviceaccount:NAMESPACE:NAME`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
-    /// A group of subjects.
+    /// The group, as named in the issuer's JWTs, whose members get the roles.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// The claim of the JWT that must have the subject or group, such as `sub` or `email`. Set it if the issuer is configured twice
-    /// with different claims: a subject is then matched only with `sub` by default.
+    /// The JWT claim that must contain the subject or group, such as `sub` or `email`. Set it if the nodes have several
+    /// entries for the issuer with different JWT claims, because by default a subject is then compared only with `sub`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jwt_claim: Option<String>,
-    /// The common name of a client's certificate.
+    /// The common name (CN) of the client certificate that gets the roles.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
     /// The roles that the binding grants.
@@ -155,7 +155,7 @@ fn parse_grants(
         return check.reject_field("roles", format!("has {}", roles.len()), allowed);
     }
     let each = roles.iter().enumerate();
-    // Check all of them, so that one response reports every error.
+    // Validate all roles before returning an error, so that one response reports every invalid role.
     let grants: Vec<ValidationResult<Grant>> = each
         .map(|(index, role)| parse_grant(check, &format!("roles[{index}]"), role))
         .collect();

@@ -23,7 +23,7 @@ use crate::views::BatchResult;
 pub struct Batch {
     /// If true, all operations are applied in one write, or none is. Otherwise each is applied independently, in order.
     pub atomic: bool,
-    /// The operations: 1 to 1,000.
+    /// The claims and releases to apply: 1 to 1,000.
     #[schema(min_items = 1, max_items = 1000)]
     pub operations: Vec<BatchOperation>,
 }
@@ -33,10 +33,10 @@ pub struct Batch {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schema(min_properties = 1, max_properties = 1)]
 pub struct BatchOperation {
-    /// Creates a claim.
+    /// The claim to create, with the same fields as a request for a single claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub create_claim: Option<ClaimCreate>,
-    /// Releases a claim. Succeeds if the allocation has already ended.
+    /// The claim to release. The operation also succeeds if the allocation has already ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release_claim: Option<ClaimRelease>,
 }
@@ -64,7 +64,7 @@ impl BatchOperation {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimRelease {
-    /// The claim.
+    /// The name of the claim to release.
     #[schema(value_type = crate::inline_schemas::Name)]
     pub name: String,
     /// The generation of the allocation to release. Without it, the claim's current allocation is released, which is not safe to
@@ -173,7 +173,8 @@ impl BatchRead {
 }
 
 impl RefusedOperations {
-    /// Merges the results into request order. `answered` holds those of the proposed operations.
+    /// Returns the results of all operations in request order, by merging the operations that failed validation into
+    /// `answered`, the results of the proposed operations.
     pub fn merge<R: From<BatchResult>>(mut self, answered: Vec<R>) -> Vec<R> {
         let mut answered = answered.into_iter();
         let mut results = Vec::with_capacity(answered.len() + self.0.len());
@@ -223,7 +224,7 @@ fn split_operations_by_kind<'a>(
 }
 
 impl RawOperation<'_> {
-    /// A claim that states no name gets one from `random`.
+    /// Parses the batch operation at `index`. A claim without a name gets a name generated from `random`.
     fn parse_operation(
         self,
         index: usize,

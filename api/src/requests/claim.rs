@@ -63,7 +63,7 @@ impl ClaimCreate {
             .map(|spec| Command::ClaimCreate(Box::new(spec)))
     }
 
-    /// The claim to make; `fallback` gives its name if it states none.
+    /// Parses the request into the specification of a new claim. `fallback` supplies the name if the request has none.
     pub(super) fn parse_new_claim(
         &self,
         check: &mut RequestValidator,
@@ -135,14 +135,16 @@ impl ClaimCreate {
         })
     }
 
-    /// The selector that had chosen the pool which an exported claim names.
+    /// Returns the `poolSelector` of an exported claim that also names its `pool`. Such a selector only records how the
+    /// pool was originally chosen.
     fn exported_selector(&self) -> Option<&PoolSelector> {
         self.pool_selector
             .as_ref()
             .filter(|_| self.exported.is_some() && self.pool.is_some())
     }
 
-    /// Whether it names a class, or only a family and so its default class.
+    /// Whether a class chooses the claim's pool: the request names a class, or has only a `family` and so uses that
+    /// family's default class.
     fn selects_pool_by_class(&self) -> bool {
         let is_default = self.pool.is_none() && self.family.is_some();
         self.pool_selector.is_none()
@@ -169,7 +171,7 @@ impl ClaimCreate {
         })))
     }
 
-    /// The fields that a new claim and an edit have in common.
+    /// Parses the fields that a new claim and an edit have in common into a `ClaimSpec`.
     fn parse_spec(
         &self,
         check: &mut RequestValidator,
@@ -274,7 +276,7 @@ impl ClaimCreate {
         let selector = selector
             .map(|selector| selector.parse_selector(check))
             .transpose();
-        // The two fields above validate the claim's source.
+        // Give `parse_spec` a placeholder source. The patch's `pool` and `poolSelector` were already parsed above.
         let from = ClaimFrom::Pool(PoolRef {
             tenant: None,
             name: claim.clone(),

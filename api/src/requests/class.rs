@@ -24,7 +24,7 @@ impl ClassCreate {
         Ok(Command::ClassCreate(Box::new(check.finish(spec)?)))
     }
 
-    /// The fields that a new class and an edit have in common.
+    /// Parses the fields that a new class and an edit have in common into a `ClassSpec`.
     fn parse_spec(
         &self,
         check: &mut RequestValidator,
@@ -80,7 +80,8 @@ impl ClassPatch {
             stated.text_if_set("name", &document.name),
             parse::name,
         );
-        // The change below carries the stated family.
+        // `Family::IPv4` is only a placeholder for `parse_spec`. `ClassChange::Family` below gets the family from the
+        // patch.
         let spec = document.parse_spec(&mut check, tenant, Ok(class.clone()), Ok(Family::IPv4));
         let (name, spec) = check.finish(name.and_then(|name| Ok((name, spec?))))?;
         let reservations = stated.reservations_changes(spec.reservations);

@@ -15,10 +15,10 @@ const MEMBER_ADDRESS_BYTES_MAX: usize = 512;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MemberAdd {
-    /// The `host:port` at which the other nodes reach its peer port.
+    /// The `host:port` at which the other nodes reach the new node's peer port.
     #[schema(example = "10.0.0.4:7401")]
     pub address: String,
-    /// The URL at which clients reach it. Defaults to the URL that the node advertises.
+    /// The URL at which clients reach the new node. Defaults to the URL that the node advertises.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "http://10.0.0.4:7400")]
     pub http_url: Option<String>,

@@ -18,22 +18,22 @@ const CLOCK_ADVANCE_MS_MAX: u64 = 100 * 365 * 86_400_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimConfirm {
-    /// Required if the claim has an owner, and must then be that owner.
+    /// The claim's owner, which must match. Required if the claim has an owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// The generation of the allocation. Defaults to the claim's current allocation.
+    /// The generation of the allocation to confirm. Defaults to the claim's current allocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
 }
 
-/// A request to restart a lease from now.
+/// A request to renew a claim's lease, which then starts again from now.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimRenew {
-    /// Required if the claim has an owner, and must then be that owner.
+    /// The claim's owner, which must match. Required if the claim has an owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// The generation of the allocation. Defaults to the claim's current allocation.
+    /// The generation of the allocation whose lease to renew. Defaults to the claim's current allocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
     /// The new lease duration in seconds. Defaults to the current duration.
@@ -41,14 +41,16 @@ pub struct ClaimRenew {
     pub ttl_seconds: Option<u32>,
 }
 
-/// A request to bring back a released claim.
+/// A request to restore a released claim with the block that it had.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimRestore {
-    /// The generation of the released allocation. Defaults to the latest release of that name.
+    /// The generation of the released allocation to restore. Defaults to the allocation that was last released under
+    /// the claim's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
-    /// Confirms that no other client leases the address, if it lies in a DHCP range. It needs the role `operator` then.
+    /// If the claim's address lies in a DHCP range, set this to confirm that the DHCP server has not leased it to
+    /// another client. The request then needs the role `operator`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schema(default = false)]
     pub in_dhcp_range: bool,
@@ -58,7 +60,7 @@ pub struct ClaimRestore {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AllocationReclaim {
-    /// The block.
+    /// The released block to free, as a CIDR or a single address.
     pub cidr: String,
     /// The address space (routing domain). Defaults to `default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -71,7 +73,7 @@ pub struct AllocationReclaim {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClockAdvance {
-    /// The step, in milliseconds.
+    /// How far to advance the clock, in milliseconds.
     #[schema(minimum = 1)]
     pub ms: u64,
 }

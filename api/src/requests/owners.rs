@@ -12,14 +12,14 @@ use crate::parse;
 use crate::problem::Problem;
 use crate::validation::{RequestValidator, ValidationResult, validate_each};
 
-/// Maximum pools that a release names.
+/// Maximum number of pools in the `pools` filter of an owner's release.
 const POOLS_PER_RELEASE_MAX: usize = 64;
 
 /// A request to release an owner's blocks (`owner` or `ownerPrefix`, with `asOfRevision`), or a list of allocations (`holdings`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct OwnerRelease {
-    /// Release the blocks of exactly this owner.
+    /// The owner whose blocks to release, matched exactly. Set exactly one of `owner`, `ownerPrefix` and `holdings`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     /// Release the blocks of this owner and of the owners below it: `node-1` matches `node-1/eth0`, but not `node-10/eth0`.
@@ -33,10 +33,11 @@ pub struct OwnerRelease {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 10_000)]
     pub limit: Option<u32>,
-    /// Release only blocks from these pools (1 to 64), not from their child pools.
+    /// The pools (1 to 64) whose blocks to release, not including the blocks in their child pools. If absent, the
+    /// release covers all pools.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pools: Option<Vec<PoolRef>>,
-    /// Release exactly these allocations, at most 10,000. One that has already ended counts as released.
+    /// The exact allocations to release; at most 10,000. An allocation that has already ended counts as released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holdings: Option<Vec<HoldingRef>>,
 }
@@ -45,13 +46,13 @@ pub struct OwnerRelease {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HoldingRef {
-    /// The pool's tenant, if the pool is shared by another tenant.
+    /// The tenant that owns the block's pool. Set it only for a block in another tenant's shared pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
     /// The address space (routing domain). Defaults to `default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub space: Option<String>,
-    /// The block.
+    /// The allocation's block, as a CIDR or a single address.
     pub cidr: String,
     /// The allocation's generation.
     pub generation: u64,

@@ -11,7 +11,8 @@ use crate::scalar::hex_pair;
 /// The version of the token format.
 const PAGE_TOKEN_VERSION: &str = "1";
 
-/// The identity of one list: operation, tenant and filters, not its limit.
+/// A fingerprint of a list's operation, tenant and filters, which ties a page token to that list. The `limit` is not
+/// part of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ListIdentity(String);
 
@@ -34,7 +35,7 @@ impl ListIdentity {
         )
     }
 
-    /// The key in a token of this list.
+    /// Returns the key that a page token contains. Fails if the token is malformed or belongs to another list.
     pub(crate) fn decode_page_token(&self, token: &str) -> Result<String, Problem> {
         let rest = token
             .strip_prefix(PAGE_TOKEN_VERSION)

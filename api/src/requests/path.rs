@@ -7,22 +7,23 @@ use crate::parse;
 use crate::problem::Problem;
 use crate::scalar::JSON_SAFE_INTEGER_MAX;
 
-/// A name; `parameter` is what the template calls it.
+/// Parses a name in a URL path. `parameter` is the segment's name in the path template, such as `pool`, for the error
+/// message.
 pub fn name(parameter: &str, text: &str) -> Result<Name, Problem> {
     parse::name(text).map_err(|wrong| wrong.into_parameter_problem(parameter))
 }
 
-/// A member's id.
+/// Parses a cluster member's ID in a URL path.
 pub fn member_id(text: &str) -> Result<u64, Problem> {
     parse::whole_number(text, 1, JSON_SAFE_INTEGER_MAX)
         .map_err(|wrong| wrong.into_parameter_problem("id"))
 }
 
-/// A block at the end of a path: `10.1.0.0/24` with its slash; an address alone is its own /32 or /128. The router has
-/// decoded `%2F` already, and nothing is decoded twice.
+/// Parses the block at the end of a URL path, such as `10.1.0.0/24`. A plain address is a /32 or /128 block. The router
+/// has already decoded `%2F`, so the text is not decoded again.
 ///
 /// # Errors
-/// `invalid_parameter`; if host bits are set, it names the block that was probably meant.
+/// `invalid_parameter`. If host bits are set, the error names the block that was probably meant.
 pub fn block(text: &str) -> Result<Prefix, Problem> {
     parse::block(text).map_err(|wrong| wrong.into_parameter_problem("cidr"))
 }

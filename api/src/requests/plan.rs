@@ -15,15 +15,15 @@ use crate::{json, parse};
 /// The pool in the path of a request, and whether the request is a dry run.
 #[derive(Debug, Clone)]
 pub struct PlanTarget {
-    /// The tenant.
+    /// The tenant in the request's path.
     pub tenant: Name,
-    /// The pool.
+    /// The pool in the request's path.
     pub pool: Name,
-    /// The change is only previewed.
+    /// Whether the request is a dry run, which only previews the change.
     pub dry_run: bool,
 }
 
-/// Declares the requests, which share `atRevision` and `parse`.
+/// Declares the request types for changes of the address plan. Each gets the field `atRevision` and a `parse` function.
 macro_rules! plan_requests {
     ($($(#[$doc:meta])* $request:ident { $($fields:tt)* })*) => {$(
         $(#[$doc])*
@@ -31,7 +31,8 @@ macro_rules! plan_requests {
         #[serde(rename_all = "camelCase", deny_unknown_fields)]
         pub struct $request {
             $($fields)*
-            /// The `atRevision` of a preview. The change is refused if a pool or claim that it affects is newer.
+            /// The `atRevision` from the response to a dry run of this change. If set, the change is refused if a pool
+            /// or claim that it affects has changed since that revision.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub at_revision: Option<u64>,
         }
@@ -53,52 +54,58 @@ plan_requests! {
         /// All CIDRs that the pool is to have. A child pool takes the new addresses from its parent.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub cidrs: Vec<String>,
-        /// The new prefix length of the pool's only CIDR, which grows in place or shrinks around its holders.
+        /// The new prefix length of a pool that has only one CIDR. The CIDR grows in place, or shrinks to a CIDR that
+        /// contains its allocations.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub prefix_length: Option<u8>,
     }
-    /// A request to replace a pool with its parts.
+    /// A request to split a pool into smaller pools, its parts, which replace it.
     PoolSplit {
-        /// The prefix length of the parts, of which there may be 256.
+        /// The prefix length of the parts. A split may create at most 256 parts.
         pub prefix_length: u8,
-        /// Each part becomes a subnet with its own gateway. By default, hosts keep their mask and gateway.
+        /// Whether each part becomes a subnet with its own gateway. By default, hosts keep their subnet mask and
+        /// gateway.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub routed: bool,
-        /// The names of the parts, by address. Defaults to the pool's name with `-1`, `-2` and so on.
+        /// The names of the parts, in order of address. Defaults to the pool's name followed by `-1`, `-2` and so on.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub names: Vec<String>,
     }
-    /// A request to merge pools into the pool in the path, whose settings win.
+    /// A request to merge other pools into the pool in the request's path, which keeps its own settings.
     PoolMerge {
-        /// The pools to absorb: at most 255 of its children, or of the pools with the same parent or space.
+        /// The names of the pools to absorb; at most 255. They must be children of the pool in the path, or its
+        /// siblings. Root pools of the same space count as siblings.
         pub pools: Vec<String>,
     }
-    /// A request to move a pool with everything in it. Without `parent` it becomes a root pool.
+    /// A request to move a pool with its claims and child pools. Without `parent`, the pool becomes a root pool.
     PoolMove {
         /// The new parent, a pool of the same tenant.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub parent: Option<String>,
-        /// The space in which it becomes a root pool. Defaults to its current space.
+        /// The address space in which the pool becomes a root pool. Defaults to the pool's current space. Not allowed
+        /// with `parent`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub space: Option<String>,
-        /// Allows the former ancestors to lose the pool's CIDRs, and the new ones to gain them.
+        /// Whether the move may take the pool's CIDRs from its former ancestors, and add them to its new ancestors.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub resize_parents: bool,
     }
-    /// A request to create the pool in the path above the pools and claims that lie in its CIDRs.
+    /// A request to insert a new pool, named in the request's path, above the existing pools and claims that lie in its
+    /// CIDRs.
     PoolInsert {
         /// The CIDRs of the new pool.
         pub cidrs: Vec<String>,
-        /// The pool that has those pools and claims now. Absent for root pools.
+        /// The new pool's parent, which currently has the pools and claims in `cidrs`. Omit it to insert a root pool
+        /// above other root pools.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub parent: Option<String>,
-        /// The space of those root pools. Defaults to `default`.
+        /// The address space of a new root pool. Defaults to `default`. Not allowed with `parent`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub space: Option<String>,
     }
     /// A request to rename a pool. The old name stays as an alias.
     PoolRename {
-        /// The new name.
+        /// The pool's new name.
         pub name: String,
     }
 }
@@ -107,7 +114,7 @@ plan_requests! {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimGrow {
-    /// The new prefix length.
+    /// The new prefix length of the claim's block. It must be shorter than the current one.
     pub prefix_length: u8,
     /// The claim's current generation.
     pub generation: u64,
@@ -117,7 +124,7 @@ pub struct ClaimGrow {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimHandover {
-    /// The new owner.
+    /// The claim's new owner.
     pub owner: String,
     /// The claim's current generation.
     pub generation: u64,
@@ -127,11 +134,12 @@ pub struct ClaimHandover {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimRename {
-    /// The new name.
+    /// The claim's new name.
     pub name: String,
     /// The claim's current generation.
     pub generation: u64,
-    /// For the Terraform provider: the claim's annotation `terraform.ipamd/marker`. A claim that has one is not renamed without it.
+    /// The value of the claim's annotation `terraform.ipamd/marker`, which the Terraform provider sends. A claim that
+    /// Terraform manages is renamed only if the request has this value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub marker: Option<String>,
 }
@@ -140,7 +148,8 @@ pub struct ClaimRename {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClaimMove {
-    /// The new pool. Defaults to the pool of the claim's space that has `cidr`.
+    /// The pool from which the claim gets its new block. Defaults to the pool that contains `cidr` in the claim's
+    /// address space.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<PoolRef>,
     /// The new block or address. By default, the pool chooses a block of the same size.
@@ -285,7 +294,8 @@ impl ClaimRename {
         let document: Self = json::decode_body(body)?;
         let mut check = RequestValidator::default();
         let new_name = check.parse_field("name", &document.name, parse::name);
-        // No annotation of that key is longer, and the log must not carry more.
+        // Drop a marker that is longer than an annotation's value can be. It could not match, and must not enlarge the
+        // log entry.
         let marker = document
             .marker
             .filter(|it| it.len() <= LABEL_VALUE_BYTES_MAX);

@@ -22,7 +22,7 @@ impl PoolCreate {
         fields
             .filter(|(field, _)| *field != "status")
             .map(|(field, schema)| {
-                // An optional field has `[TYPE, "null"]`.
+                // The schema of an optional field has the type `[TYPE, "null"]`, so take the first entry.
                 let kind = schema["type"].get(0).unwrap_or(&schema["type"]);
                 (field.clone(), kind.as_str().map(str::to_owned))
             })

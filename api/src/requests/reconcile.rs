@@ -14,11 +14,12 @@ use crate::parse;
 use crate::problem::Problem;
 use crate::validation::{RequestValidator, ValidationResult};
 
-/// Default number of calls from which a holder must be missing before its blocks are released.
+/// The default of `sightings`: the number of reconcile requests from which a holder must be missing before its blocks
+/// are released.
 const MISSED_RECONCILES_DEFAULT: u8 = 2;
 
-/// Declares which holders in a scope still exist. The blocks of the others are released once they have been missing from enough
-/// calls and for long enough.
+/// A request that lists the holders in a scope that still exist. ipamd releases the blocks of any other holder once it
+/// has been missing from `sightings` requests and for `graceSeconds`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct OwnersReconcile {
@@ -31,12 +32,14 @@ pub struct OwnersReconcile {
     /// Alternative to `live`: the names of the claims that still exist. An owner is live if any of its claims is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub live_claims: Option<Vec<String>>,
-    /// A number that must increase with each call for a scope. Repeating the latest epoch changes nothing; an older one gets 412.
+    /// A number that must increase with each request for the same scope. Repeating the latest epoch changes nothing,
+    /// and an older epoch gets 412.
     pub epoch: u64,
     /// How long a holder must have been missing before its blocks are released, in seconds of the replicated clock. Defaults to 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_seconds: Option<u32>,
-    /// From how many calls a holder must be missing before its blocks are released: 1 or 2. Defaults to 2.
+    /// The number of reconcile requests from which a holder must be missing before its blocks are released: 1 or 2.
+    /// Defaults to 2.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -44,14 +47,15 @@ pub struct OwnersReconcile {
     )]
     #[schema(minimum = 1, maximum = 2)]
     pub sightings: Option<u8>,
-    /// If more than this many blocks would be released, release nothing and return 409 `too_many_suspects`.
+    /// The maximum number of blocks to release. If the request would release more, it releases nothing and returns 409
+    /// `too_many_suspects`. If absent, this check is skipped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release_at_most: Option<u64>,
     /// The revision that the caller had seen when it listed the live holders. A holder with any later allocation or activity does
     /// not count as missing in this call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of_revision: Option<u64>,
-    /// Like the `dryRun` parameter: return the result, but change nothing.
+    /// Whether to return the result without changing anything, like the query parameter `dryRun`.
     #[serde(default)]
     pub dry_run: bool,
 }
@@ -60,10 +64,10 @@ pub struct OwnersReconcile {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReconcileScope {
-    /// The claims of this owner and of the owners below it.
+    /// Covers the claims of this owner and of the owners below it: `node-1` matches `node-1/eth0`, but not `node-10`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner_prefix: Option<String>,
-    /// The claims that have all these labels. Give at least one.
+    /// Covers the claims that have all these labels. Give at least one label.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub labels: Option<Labels>,
 }
@@ -147,7 +151,8 @@ impl OwnersReconcile {
     }
 }
 
-/// Has its own parser, because the JSON reader treats any other `u8` as a prefix length.
+/// Deserializes `sightings`, which must be 1 or 2. The field needs its own parser, because the JSON reader treats every
+/// `u8` as a prefix length.
 fn deserialize_missed_reconciles<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<u8>, D::Error> {

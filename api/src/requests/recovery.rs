@@ -11,7 +11,7 @@ use crate::validation::RequestValidator;
 use crate::views::{HostDetails, HostReport, TenantRecovery};
 use crate::{json, parse};
 
-/// Reports that a host has recovered the addresses that it uses. It replaces the host's previous report.
+/// A host's report that it has recovered the addresses that it uses. The report replaces the host's previous report.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RecoveryReport {
@@ -21,14 +21,17 @@ pub struct RecoveryReport {
     pub restore_revision: u64,
     /// Number of addresses that the host recovered.
     pub recovered: u64,
-    /// One message for each address that it could not recover. The first 256 bytes of each are kept.
+    /// An error message for each address that the host could not recover. ipamd keeps the first 256 bytes of each
+    /// message.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<String>,
-    /// What else the host knows. It needs state version 6.
+    /// Further facts about the host, such as the gateways of its pods. Needs state version 6.
     #[serde(default, skip_serializing_if = "HostDetails::is_empty")]
     pub details: HostDetails,
-    /// Starts or continues a roll call of these hosts: the CNI plugin gets no new address from a pool that nobody has opened.
-    /// An empty list ends it, and opens the tenant's pools. It needs the role `operator` and state version 6.
+    /// The hosts to wait for in a roll call, in which hosts report the addresses of their running pods. A list of hosts
+    /// starts or continues the roll call, during which the CNI plugin gets no new address from a pool that has not been
+    /// opened. An empty list ends the roll call and opens the tenant's pools. Needs the role `operator` and state
+    /// version 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>)]
     pub roll_call: Option<Vec<Name>>,
@@ -38,7 +41,7 @@ impl TenantRecovery {
     /// The name under which `ipam-kube controller` reports.
     pub const CONTROLLER: &str = "ipamd-controller";
 
-    /// Whether the hosts are being asked for their addresses.
+    /// Whether a roll call is in progress, in which the tenant's hosts must report their addresses.
     pub fn has_roll_call(&self) -> bool {
         self.roll_call == Some(true)
     }
@@ -48,8 +51,8 @@ impl TenantRecovery {
         self.hosts.iter().find(|host| host.node.as_str() == node)
     }
 
-    /// The report that makes the roll call wait for these hosts, or ends it if there are none. No host reports under an
-    /// invalid name, so those are left out.
+    /// Builds the report that makes the roll call wait for `hosts`, or ends the roll call if `hosts` is empty. Invalid
+    /// names are left out, because no host can report under them.
     pub fn roll_call_report<'a>(&self, hosts: impl IntoIterator<Item = &'a str>) -> RecoveryReport {
         RecoveryReport {
             node: Self::CONTROLLER.to_owned(),
@@ -59,10 +62,12 @@ impl TenantRecovery {
         }
     }
 
-    /// The report that makes these the conflicts of a host, or `None` if they are already.
+    /// Builds the report that sets the conflicts of the host `node` to `conflicts`. Returns `None` if the stored report
+    /// already has them.
     pub fn conflict_report(&self, node: &str, conflicts: Vec<String>) -> Option<RecoveryReport> {
         let stored = self.report_of(node);
-        // The stored messages may be fewer, and shorter.
+        // Compare by count and by prefix, because the server may have stored only some of the messages, and truncates
+        // each.
         let is_stored = stored.map_or(conflicts.is_empty(), |host| {
             let mut pairs = conflicts.iter().zip(&host.conflicts);
             usize::try_from(host.conflict_count) == Ok(conflicts.len())

@@ -13,13 +13,15 @@ use crate::problem::Problem;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SettingsPatch {
-    /// Maximum age of retained events, in seconds of the replicated clock: 60 to 315360000.
+    /// Maximum age of retained events, in seconds of the replicated clock: 60 to 315360000. A reset sets it to one
+    /// year.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events_max_age_seconds: Option<u64>,
-    /// Maximum number of retained events: 1000 to 100000000.
+    /// Maximum number of retained events: 1000 to 100000000. A reset sets it to 1000000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events_max_count: Option<u64>,
-    /// Maximum size in bytes of retained events and the records that they refer to: 1048576 to 17179869184.
+    /// Maximum size in bytes of retained events and the records that they refer to: 1048576 to 17179869184. A reset
+    /// sets it to 128 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events_max_bytes: Option<u64>,
 }
@@ -38,7 +40,8 @@ impl SettingsPatch {
                 "eventsMaxAgeSeconds",
                 document.events_max_age_seconds,
             ) {
-                // In the log, a reset stands for the seven days of the first releases.
+                // Send the default age as an explicit value, because a `Reset` in the log means seven days, the default
+                // of the first releases.
                 SettingChange::Reset => SettingChange::To(EVENTS_AGE_SECONDS_DEFAULT),
                 other => other,
             },

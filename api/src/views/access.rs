@@ -15,20 +15,21 @@ macro_rules! roles {
         #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
         $(#[$meta])+
         pub struct $name {
-            /// `viewer`, `user`, `operator`, `admin` or `node`. Each of the first four includes the permissions of those before it.
+            /// The access role: `viewer`, `user`, `operator`, `admin` or `node`. Each of the first four includes the
+            /// permissions of those before it.
             pub role: String,
             /// The tenant in which the role applies. Defaults to all tenants.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub tenant: Option<String>,
-            /// For the role `node`: the host whose blocks it may claim and release. Defaults to the host named in the caller's
-            /// token.
+            /// For the role `node`: the host whose blocks the caller may claim and release. Defaults to the host named
+            /// in the caller's token.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub node: Option<String>,
-            /// Limits the writes of `user` or `operator` to these pools and their descendants, and `node` to these pools. Defaults to all
-            /// pools of the tenant.
+            /// The pools to which the role is limited. The roles `user` and `operator` may write only in these pools
+            /// and their descendants, and the role `node` only in these pools. Defaults to all pools of the tenant.
             #[serde(default, skip_serializing_if = "Vec::is_empty")]
             pub pools: Vec<String>,
-            /// For the role `node`: whether it may create root pools.
+            /// For the role `node`: whether the caller may create root pools.
             #[serde(default, skip_serializing_if = "std::ops::Not::not")]
             #[schema(default = false)]
             pub make_pools: bool,
@@ -49,17 +50,19 @@ roles! {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Token {
-    /// Its name.
+    /// The token's name.
     #[schema(value_type = crate::inline_schemas::Name)]
     pub name: Name,
     /// The roles that the token grants.
     pub roles: Vec<Role>,
-    /// The secret, for `Authorization: Bearer`. It cannot be retrieved again.
+    /// The token's secret, for `Authorization: Bearer`. Present only in the response that creates the token, and cannot
+    /// be retrieved again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
     /// Fields set by the server.
     pub status: PassStatus,
-    /// What the operator should know about this change. Only in the response to a write.
+    /// Warnings for the operator about this change of the token. Present only in the response to a write, if there are
+    /// any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -68,29 +71,30 @@ pub struct Token {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Binding {
-    /// Its name.
+    /// The binding's name.
     #[schema(value_type = crate::inline_schemas::Name)]
     pub name: Name,
-    /// The issuer of the tokens.
+    /// The issuer of the JWTs that name the `subject` or `group`. Absent in a binding for a certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer: Option<String>,
-    /// The subject.
+    /// The JWT subject that gets the roles. Absent in a binding for a group or certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
-    /// A group of subjects.
+    /// The group whose members get the roles. Absent in a binding for a subject or certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// The claim of the JWT that must have the subject or group.
+    /// The JWT claim that must contain the subject or group, such as `email`. Absent if the binding does not name one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jwt_claim: Option<String>,
-    /// The common name of a client's certificate.
+    /// The common name (CN) of the client certificate that gets the roles. Absent in a binding for a subject or group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
     /// The roles that the binding grants.
     pub roles: Vec<Role>,
     /// Fields set by the server.
     pub status: PassStatus,
-    /// What the operator should know about this change. Only in the response to a write.
+    /// Warnings for the operator about this change of the binding. Present only in the response to a write, if there
+    /// are any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -99,18 +103,18 @@ pub struct Binding {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PassStatus {
-    /// When it was created.
+    /// When the token or binding was created.
     pub created_at: Time,
-    /// Who created it.
+    /// The caller who created the token or binding, such as `token:admin`. Absent if access control was disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created_by: Option<String>,
-    /// When it expires. Absent if it never does.
+    /// When the token expires. Absent for a binding, and for a token that never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
-    /// When it was last used, to the hour.
+    /// When the token or binding was last used, accurate to an hour. Absent if no use is recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used_at: Option<Time>,
-    /// The revision at which it was created.
+    /// The revision at which the token or binding was created.
     pub revision: u64,
 }
 
@@ -120,12 +124,13 @@ pub struct PassStatus {
 pub struct WhoAmI {
     /// Whether access control is enabled. If not, every caller may do everything.
     pub access_control: bool,
-    /// The caller's name in the history and the audit log: `token:NAME`, `subject:NAME` or `certificate:NAME`.
+    /// The caller's name in the history and the audit log: `token:NAME`, `subject:NAME` or `certificate:NAME`. Absent
+    /// if the caller is not authenticated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub actor: Option<String>,
     /// The caller's roles.
     pub roles: Vec<Role>,
-    /// When the caller's credential expires.
+    /// When the caller's credential expires. Absent if it has no expiry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
 }

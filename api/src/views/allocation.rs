@@ -14,12 +14,12 @@ use crate::scalar::{Cidr, Time};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Allocation {
-    /// The block.
+    /// The allocated or reserved block.
     pub cidr: Cidr,
-    /// The address family.
+    /// The block's address family.
     #[schema(value_type = crate::inline_schemas::Family)]
     pub family: Family,
-    /// The address space (routing domain).
+    /// The block's address space (routing domain).
     #[schema(value_type = String)]
     pub space: Name,
     /// The pool that the block is from.
@@ -27,61 +27,67 @@ pub struct Allocation {
     /// Whether the block is held by a claim or a child pool, or is reserved.
     #[schema(value_type = crate::inline_schemas::Purpose)]
     pub purpose: Purpose,
-    /// The claim, for purpose `Claim`.
+    /// The name of the claim that holds the block. Absent if no claim holds it, or if the claim belongs to a tenant
+    /// that the caller may not see.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub claim: Option<Name>,
-    /// The child pool, for purpose `Child`.
+    /// The name of the child pool that holds the block. Absent unless `purpose` is `Child` and the caller may see the
+    /// child pool's tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub child: Option<Name>,
-    /// The holder's tenant; for a reservation, the pool's. Present in lists across tenants, and if the holder belongs to another
-    /// tenant, in which case its name and owner are hidden.
+    /// The holder's tenant or, for a pool's own reservation, the pool's tenant. Present in lists across tenants. Also
+    /// present if the holder belongs to another tenant, in which case the holder's name and owner are hidden.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub tenant: Option<Name>,
     /// The reason for a reservation, if one was given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// For a pool's own reservation: `Gateway`, `FormerGateway`, `NetworkAddress`, `BroadcastAddress`, `AnycastAddress`,
-    /// `EndReservation`, `Exclusion`, `DhcpRange` or `FormerDhcpRange`. Later versions may add values.
-    /// Absent before state version 5.
+    /// Why the pool itself reserves the block: `Gateway`, `FormerGateway`, `NetworkAddress`, `BroadcastAddress`,
+    /// `AnycastAddress`, `EndReservation`, `Exclusion`, `DhcpRange` or `FormerDhcpRange`. Later versions may add
+    /// values. Absent for other allocations, and before state version 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reserved_as: Option<String>,
-    /// The holder's owner key.
+    /// The `owner` of the claim or child pool that holds the block. Absent if the holder has none, or belongs to a
+    /// tenant that the caller may not see.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub owner: Option<Owner>,
     /// The allocation's lifecycle phase.
     #[schema(value_type = crate::inline_schemas::Phase)]
     pub phase: Phase,
-    /// Identifies this allocation. Use it as a fencing token.
+    /// A number that identifies this allocation and is never reused. Send it with a release or reclaim, so that a
+    /// delayed request cannot free a newer allocation.
     pub generation: u64,
     /// When the block was allocated.
     pub allocated_at: Time,
-    /// When the block was released, if it is still kept for its previous holder.
+    /// When the block was released. Present only while the block is kept for its last holder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub released_at: Option<Time>,
-    /// When the lease expires. It may end later than this, but never earlier.
+    /// When the claim's lease expires. The lease may end later than this, but never earlier. Absent if there is no
+    /// lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
-    /// When the grace period ends. The block may be freed later than this, but never earlier. Absent if an operator must reclaim
-    /// it.
+    /// When the grace period of a released block ends. The block may become free later than this, but never earlier.
+    /// Absent if the block is not released, or if an operator must reclaim it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reclaim_at: Option<Time>,
-    /// The revision of its last change.
+    /// The revision of the allocation's last change.
     pub revision: u64,
 }
 
 impl Problem {
-    /// The allocation that is in the way, for `address_taken`.
+    /// Returns the conflicting allocation that an `address_taken` problem names.
     pub fn held(&self) -> Option<Allocation> {
         Allocation::deserialize(self.facts.get("held")?).ok()
     }
 }
 
 impl Allocation {
-    /// As `viewer` may see it.
+    /// Builds the response for an allocation. The holder's name and owner are hidden if `viewer` may not see the
+    /// holder's tenant.
     pub fn of(view: &AllocationView, viewer: Viewer<'_>) -> Self {
         let hidden = view.holder_tenant().filter(|tenant| !viewer.sees(tenant));
         let whose = view.holder_tenant().unwrap_or(&view.tenant);
@@ -119,22 +125,23 @@ impl Allocation {
         }
     }
 
-    /// Whether a DHCP server may lease the block.
+    /// Whether the block is reserved as part of a DHCP range.
     pub fn is_dhcp_range(&self) -> bool {
         self.reserved_as.as_deref() == Some("DhcpRange")
     }
 
-    /// Whether the block has left a DHCP range.
+    /// Whether the block is reserved because it was part of a DHCP range.
     pub fn is_former_dhcp_range(&self) -> bool {
         self.reserved_as.as_deref() == Some("FormerDhcpRange")
     }
 
-    /// Whether the block is only kept for its last users: it was released, or has left a DHCP range.
+    /// Whether the block is only kept until it is reclaimed: it was released, or it was part of a DHCP range.
     pub fn awaits_reclaim(&self) -> bool {
         self.phase == Phase::Released || self.is_former_dhcp_range()
     }
 
-    /// Its holder, `claim c` or `pool p`; `None` for a reservation and for another tenant's.
+    /// Returns the allocation's holder as `claim NAME` or `pool NAME`. Returns `None` for a pool's own reservation, and
+    /// for another tenant's holder.
     pub fn holder_name(&self) -> Option<String> {
         match (&self.claim, &self.child) {
             (Some(claim), _) => Some(format!("claim {claim}")),

@@ -11,7 +11,7 @@ use crate::problem::Problem;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Batch {
-    /// The results.
+    /// The result of each operation, in the order of the request.
     pub results: Vec<BatchResult>,
 }
 
@@ -21,21 +21,22 @@ pub struct Batch {
 pub struct BatchResult {
     /// The HTTP status that the operation would have had as a single request.
     pub status: u16,
-    /// The claim, or its last state if it was released.
+    /// The claim that the operation created or, for a release, the claim's last state. Absent if the operation was
+    /// refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<Box<Claim>>,
-    /// The claim's labels, annotations, description, pool selector, routes, DNS, MTU and parameters are omitted, because
-    /// the response would be too large for the nodes' memory. Read the claim to get them.
+    /// Whether `body` omits the claim's labels, annotations, description, pool selector, routes, DNS, MTU and
+    /// parameters, because the response would be too large for the nodes' memory. Read the claim to get these fields.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schema(default = false)]
     pub abridged: bool,
-    /// Why it was refused.
+    /// Why the operation was refused. Absent if it succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<Box<Problem>>,
 }
 
 impl BatchResult {
-    /// An operation that was done.
+    /// Builds the result of a successful batch operation.
     pub(crate) fn success(status: u16, view: &ClaimView) -> Self {
         Self {
             status,
@@ -45,7 +46,7 @@ impl BatchResult {
         }
     }
 
-    /// An operation that was refused.
+    /// Builds the result of a refused batch operation.
     pub fn refused(problem: Problem) -> Self {
         Self {
             status: problem.status,

@@ -10,9 +10,9 @@ use super::Pool;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]
 pub enum PoolDeletion {
-    /// With `cascade`.
+    /// The progress report of a deletion with `cascade`.
     Cascade(PoolCascaded),
-    /// Without `cascade`.
+    /// The deleted pool's last state, for a deletion without `cascade`.
     Pool(Box<Pool>),
 }
 
@@ -24,8 +24,8 @@ pub struct PoolCascaded {
     pub released: u64,
     /// Number of blocks still to release. Repeat the request with the same `asOfRevision` until this is 0.
     pub remaining: u64,
-    /// Number of blocks that stay, and prevent the deletion, because they or something in them were allocated after `asOfRevision`.
-    /// Counts the pool itself if it was created after that revision.
+    /// Number of blocks that prevent the deletion and are kept, because they, or allocations inside them, are newer
+    /// than `asOfRevision`. The pool itself is counted too if it was created after that revision.
     pub newer: u64,
     /// Whether the pool was deleted.
     pub deleted: bool,

@@ -18,25 +18,26 @@ pub struct PoolCells {
     pub cidr: Cidr,
     /// The prefix length of a cell.
     pub prefix_length: u8,
-    /// The cells, by address.
+    /// The cells, in order of address.
     pub items: Vec<Cell>,
-    /// The tenant's descendant pools that cover at least one cell, by address, parents first.
+    /// The tenant's descendant pools that cover at least one cell, in order of address, with parents before their
+    /// children.
     pub pools: Vec<CellPool>,
-    /// The revision that is shown.
+    /// The revision at which the cells were read.
     pub revision: u64,
 }
 
-/// One CIDR of a descendant pool.
+/// A descendant pool that covers at least one cell, with one of its CIDRs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct CellPool {
     /// The pool's name.
     #[schema(value_type = String)]
     pub name: Name,
-    /// The CIDR.
+    /// The CIDR of the descendant pool that covers the cells.
     pub cidr: Cidr,
 }
 
-/// One cell, as the tenant's innermost pool that contains it sees it.
+/// A cell of a pool's grid, with its usage in the tenant's innermost pool that contains the cell.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Cell {
     /// The cell's addresses.
@@ -44,32 +45,36 @@ pub struct Cell {
     /// The tenant's innermost pool that contains the cell.
     #[schema(value_type = String)]
     pub pool: Name,
-    /// `Child` is another tenant's child pool. `Mixed` has blocks that are smaller than the cell.
+    /// The cell's state. `Child` means that the cell is in another tenant's child pool, and `Mixed` that the cell
+    /// contains blocks smaller than itself.
     pub state: RunState,
-    /// Addresses that are not free. A child pool of the tenant counts with what is used inside it.
+    /// The number of addresses in the cell that are not free. For a child pool of the tenant, only the addresses that
+    /// are used inside the child pool count.
     pub used: Decimal,
-    /// The part of `used` that the pools' settings reserve: exclusions, gateways, unusable addresses.
+    /// The number of addresses in `used` that the pools' settings reserve: exclusions, gateways and unusable addresses.
     pub excluded: Decimal,
-    /// Present if the cell is too fragmented to count within the work limit: the counts are estimates.
+    /// `true` if `used` and `excluded` are estimates, because the cell is too fragmented to count within the request's
+    /// work limit. Absent otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approximate: Option<bool>,
-    /// The allocation that covers the cell; absent if the cell is free or mixed.
+    /// The allocated or reserved block that covers the cell. Absent if the cell is free or mixed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub block: Option<Cidr>,
-    /// The claim that covers the cell, if it is the tenant's.
+    /// The name of the claim that covers the cell. Absent if no claim of the tenant covers it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub claim: Option<Name>,
-    /// Why the pool's settings reserve the cell.
+    /// Why a pool's settings reserve the cell. Absent if they do not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The kind of that reservation, as in an allocation.
+    /// The kind of reservation, such as `Gateway`, with the same values as an allocation's `reservedAs`. Absent unless
+    /// a pool's settings reserve the cell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reserved_as: Option<String>,
 }
 
 impl PoolCells {
-    /// The document for a grid.
+    /// Builds the response for a grid of cells that was read at `revision`.
     pub fn of(view: GridView, revision: u64) -> Self {
         let pools = view.pools.into_iter().map(|(cidr, name)| CellPool {
             name,

@@ -15,45 +15,47 @@ use crate::scalar::{Cidr, Time};
 pub struct Change {
     /// The revision of the change.
     pub revision: u64,
-    /// When it happened.
+    /// When the change happened.
     pub at: Time,
-    /// What happened.
+    /// The type of the change, such as `allocated` or `poolCreated`.
     #[serde(rename = "type")]
     pub kind: WatchType,
-    /// Who requested it. Absent if a timer caused it, such as a lease expiry, or if access control was disabled.
+    /// Who requested the change, such as `token:ci`. Absent if a timer caused the change, as at the end of a claim's
+    /// lease, or if access control was disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub actor: Option<String>,
-    /// The address that the request came from.
+    /// The network address that the request came from. Absent if none was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// The tenant.
+    /// The tenant that the change concerns. Absent in the change of a token or binding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub tenant: Option<Name>,
-    /// The pool.
+    /// The pool that the change concerns. Absent if it concerns no pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub pool: Option<Name>,
-    /// The claim.
+    /// The name of the claim that the change concerns. Absent if it concerns no claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub claim: Option<Name>,
-    /// The claim's block.
+    /// The block of the claim that the change concerns. Absent if it concerns no claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cidr: Option<Cidr>,
     /// The generation of the claim's allocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
-    /// The token, binding or class.
+    /// The name of the token, binding or class that the change concerns. Absent for other changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub name: Option<Name>,
-    /// The change of a claim that it is a part of. A rename or move consists of a release and an allocation.
+    /// The larger change of a claim that this entry belongs to, if any. For example, a rename or move consists of a
+    /// release and an allocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part_of: Option<HoldingChange>,
 }
 
-/// The text, unless it is empty.
+/// Returns the text as a `String`, or `None` if it is empty.
 pub(crate) fn non_empty_string(text: &str) -> Option<String> {
     Some(text.to_owned()).filter(|text| !text.is_empty())
 }

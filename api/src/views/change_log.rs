@@ -21,30 +21,33 @@ use crate::scalar::{Cidr, Time};
 pub struct ObjectChange {
     /// The revision of the change.
     pub revision: u64,
-    /// When it happened.
+    /// When the change happened.
     pub at: Time,
-    /// `created`, `edited`, `renamed` or `moved`. For a claim also `confirmed`, `grown`, `handedOver`, `released`, `expired`,
-    /// `returned` or `reclaimed`; for a pool `resized`, `split`, `merged` or `deleted`. Later versions may add values.
+    /// The type of the change. A claim or pool can be `created`, `edited`, `renamed` or `moved`. A claim can also be
+    /// `confirmed`, `grown`, `handedOver`, `released`, `expired`, `returned` or `reclaimed`. A pool can also be
+    /// `resized`, `split`, `merged` or `deleted`. Later versions may add values.
     #[serde(rename = "type")]
     pub kind: String,
     /// The name of the claim or pool.
     #[schema(value_type = String)]
     pub name: Name,
-    /// The claim's block.
+    /// The claim's block. Absent in the change of a pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cidr: Option<Cidr>,
-    /// The generation of the claim's allocation.
+    /// The generation of the claim's allocation. Absent in the change of a pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
-    /// Who requested it. Absent if a timer caused it, or if access control was disabled.
+    /// Who requested the change, such as `token:ci`. Absent if a timer caused the change, or if access control was
+    /// disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub actor: Option<String>,
-    /// Without an actor: the address that the request came from.
+    /// The network address that the request came from. Present only if the change has no `actor`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
     /// The fields that changed. A creation lists the first values, and a release or deletion the last ones.
     pub fields: Vec<FieldChange>,
-    /// `fields` is incomplete, because values were not recorded before state version 6.
+    /// Whether `fields` is incomplete, because the change is from before state version 6, which first recorded the
+    /// values.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schema(default = false)]
     pub values_unknown: bool,
@@ -53,15 +56,15 @@ pub struct ObjectChange {
 /// The change of one field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FieldChange {
-    /// The field, such as `description` or `labels`.
+    /// The name of the field that changed, such as `description` or `labels`.
     pub field: String,
-    /// The key in that field, such as the name of a label.
+    /// The key within `field` whose value changed, such as a label's key. Absent if the field changed as a whole.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// The old value. Absent if it was not set.
+    /// The value before the change. Absent if the field or key was not set.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub before: Value,
-    /// The new value. Absent if it is not set.
+    /// The value after the change. Absent if the field or key is no longer set.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub after: Value,
 }
@@ -104,7 +107,7 @@ impl From<&history::ObjectChange> for ObjectChange {
     }
 }
 
-/// See [`ObjectChange::kind`].
+/// Returns the change log's `type` for an event, such as `created`. [`ObjectChange::kind`] lists the values.
 pub(super) fn change_type(change: &ChangeView) -> &'static str {
     match (change.part_of, change.kind) {
         (Some(Succession::Growth), _) => "grown",
@@ -125,7 +128,8 @@ pub(super) fn change_type(change: &ChangeView) -> &'static str {
     }
 }
 
-/// The configuration of a claim or pool, with the block that it got instead of the length that it asked for.
+/// Returns the fields of a claim or pool that the change log compares. They have the allocated block instead of the
+/// requested prefix length.
 fn logged_fields(object: &WatchedObject) -> Document {
     let mut fields = match object {
         WatchedObject::Claim(view) => {

@@ -18,7 +18,7 @@ use crate::pool_selector::PoolSelector;
 use crate::resource::resource;
 use crate::scalar::{Cidr, ScalarText, Time};
 
-/// An initial capacity that fits most messages.
+/// The initial capacity of the string for a claim's condition message, in bytes. Most messages fit into it.
 const CONDITION_MESSAGE_CAPACITY: usize = 64;
 
 resource! {
@@ -30,104 +30,118 @@ resource! {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(value_type = crate::inline_schemas::Name)]
         pub name: Option<String>,
-        /// Allocate from a host's own child pools (node blocks) of a pool, instead of from `pool` or `poolSelector`. The response
-        /// shows the child pool that was used.
+        /// Allocates from a host's own child pools (per-host blocks) in a pool. Use it instead of `pool` or
+        /// `poolSelector`. The response shows the child pool that was used.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub node_block: Option<NodeBlock>,
-        /// The holder is using `cidr` now. A pool that is closed after a restore accepts only such claims; they replace what the
-        /// backup has at that block or under that name. In an open pool this is an ordinary claim for `cidr`.
+        /// Whether the claim records an address that its holder is already using, given in `cidr`. A pool that is
+        /// closed after a restore accepts only such claims. They replace any claim from the backup that has the same
+        /// block or name. In an open pool, the request is an ordinary claim for `cidr`.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub recovery: bool,
-        /// An address or block to allocate if it is free. Otherwise the claim gets the next free one after it. It has no effect on
-        /// an existing claim.
+        /// An address or block to allocate if it is free. Otherwise the claim gets the next free block after it. The
+        /// field has no effect on an existing claim.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub preferred: Option<String>,
-        /// With `cidr`: `status.grownFrom` of an exported claim. It has no effect on an existing claim.
+        /// The prefix length that an exported claim had before it grew, copied from its `status.grownFrom`. Use it
+        /// together with `cidr`. The field has no effect on an existing claim.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub grown_from: Option<u8>,
-        /// With `pool` and `cidr`: the status of an exported claim. The pool records the holder even against its policy, such as on
-        /// an excluded address, but never in the place of another holder. It needs the role `operator` in the pool's tenant.
+        /// The status of an exported claim, for recreating that claim together with `pool` and `cidr`. The pool accepts
+        /// the claim even if its policy would refuse it, such as on an excluded address, but never displaces another
+        /// holder. Needs the role `operator` in the pool's tenant.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub exported: Option<ExportedStatus>,
-        /// With `exported`: `status.moved` of the exported claim.
+        /// The `status.moved` of an exported claim: whether the claim has moved away from this released block. Use it
+        /// together with `exported`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub moved: Option<bool>,
-        /// With `exported`: `status.takenIn` of the exported claim.
+        /// The `status.takenIn` of an exported claim: whether an inserted pool took the claim over. Use it together
+        /// with `exported`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub taken_in: Option<bool>,
-        /// The program that manages it: `CNI`, `Kubernetes`, `LoadBalancers`, `NodeCIDRs` or `Terraform`. In an edit, `null` removes the manager.
+        /// The program that manages the claim: `CNI`, `Kubernetes`, `LoadBalancers`, `NodeCIDRs` or `Terraform`. In an
+        /// edit, `null` removes the manager.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub manager: Option<String>,
     }
     /// A claim, or one of its ended allocations. The top-level fields are the request; `status` is the result.
     view Claim {
-        /// Its name, unique in its tenant.
+        /// The claim's name, unique in its tenant.
         #[schema(value_type = crate::inline_schemas::Name)]
         pub name: Name,
-        /// Its tenant. Present in lists across tenants.
+        /// The tenant that owns the claim. Present only in lists across tenants.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schema(value_type = Option<String>)]
         pub tenant: Option<Name>,
     } status ClaimStatus;
 
-    /// The pool to allocate from. Set one of this, `poolSelector` and `class`. Immutable.
+    /// The pool to allocate from. Set one of `pool`, `poolSelector` and `class`. Immutable.
     pool: Option<PoolRef>,
-    /// Selects the pool by labels: the first matching pool, by `priority` and name, that can serve the claim. Together with
-    /// `pool` and `exported`, it is only recorded. Immutable.
+    /// Selects the pool by its labels. The claim uses the first matching pool that can serve it, in order of `priority`
+    /// and name. If the request also has `pool` and `exported`, the selector is only recorded. Immutable.
     pool_selector: Option<PoolSelector>,
-    /// The class that chooses the pool. A claim with only a `family` gets the default class of that family. Together with `pool`
-    /// and `cidr`, it restores an exported claim. Immutable.
+    /// The class that chooses the pool. A claim with only a `family` gets the default class of that family. To recreate
+    /// an exported claim of a class, also set `pool` and `cidr`. Immutable.
     #[schema(value_type = Option<String>)]
     class: Option<String> as Option<Name>,
-    /// For a claim of a class: a value for each role, such as `{"location": "fra"}`; at most 16. Immutable.
+    /// The scope of a claim of a class, which says where the block is used: a value for each scope role, such as
+    /// `{"location": "fra"}`; at most 16 roles. Immutable.
     scope: Labels,
-    /// For a claim of a class: what it holds. Defaults to `Block`. Immutable.
+    /// What a claim of a class holds: a single block (`Block`), or the class's whole pool for the claim's scope
+    /// (`ScopeRange`). Defaults to `Block`. Immutable.
     target: Option<ClaimTarget>,
-    /// `Reservation` reserves the block: the pool's length bounds do not apply, the block counts as reserved, and it is free as
-    /// soon as the claim is released. Immutable.
+    /// What the claim is for. Defaults to `Claim`. With `Reservation`, the block counts as reserved, the pool's limits
+    /// on prefix lengths do not apply, and the block is free as soon as the claim is released. Immutable.
     purpose: Option<ClaimPurpose>,
     /// The prefix length of the block. Defaults to the pool's default length, unless `cidr` is set. Immutable.
     prefix_length: Option<u8>,
-    /// The exact block to allocate. Immutable.
+    /// The exact block or address to allocate. If absent, the pool chooses the block. Immutable.
     cidr: Option<String> as Option<Cidr>,
     /// Restricts the block to these CIDRs, addresses or `first-last` ranges; at most 16. Immutable.
     within: Vec<String>,
-    /// The expected address family; the claim is refused if the pool's differs. Immutable.
+    /// The expected address family. If set, the claim is refused if the pool is of the other family. Immutable.
     #[schema(value_type = crate::inline_schemas::Family)]
     family: Option<Family>,
-    /// The owner: a `/`-separated key with the broadest part first, such as `node-1/pod-1`. Immutable.
+    /// The claim's optional owner, which groups claims: a `/`-separated key with the broadest part first, such as
+    /// `node-1/pod-1`. Immutable.
     #[schema(value_type = Option<String>)]
     owner: Option<String> as Option<Owner>,
-    /// The lease duration in seconds. The claim ends unless it is renewed in time. Defaults to the pool's maximum. Changing it
-    /// starts a new lease.
+    /// The length of the claim's lease, in seconds. The claim ends unless the lease is renewed in time. Defaults to the
+    /// pool's `maxTtlSeconds`; if the pool has none, the claim has no lease. Changing the value starts a new lease.
     ttl_seconds: Option<u32>,
-    /// The grace period in seconds: how long a released block is kept for its previous holder. Defaults to the pool's.
+    /// The grace period in seconds: how long a released block is kept for its last holder. Defaults to the pool's
+    /// `graceSeconds`.
     grace_seconds: Option<u32>,
-    /// What happens to the block after the grace period: `Delete` frees it, and `Retain` keeps it for its holder until it is
-    /// reclaimed. Defaults to the pool's policy.
+    /// What happens to the block when the claim is released. `Delete` frees the block after the grace period. `Retain`
+    /// ignores `graceSeconds`, and keeps the block for its last holder until an operator reclaims it or the retention
+    /// limit of the pool or class has passed. Defaults to the policy of the claim's class, or else of its pool.
     #[schema(value_type = crate::inline_schemas::ReclaimPolicy)]
     reclaim_policy: Option<ReclaimPolicy>,
-    /// Its labels.
+    /// The claim's labels, by which list filters and watches can select it.
     labels: Labels as always Labels,
-    /// Its annotations.
+    /// The claim's annotations: key-value pairs that selectors do not test.
     annotations: Labels,
     /// A description of at most 1,024 bytes.
     description: String,
-    /// Its holder is the router at `cidr`, which is a gateway or next hop. It needs the role `operator` in the pool's tenant.
+    /// Whether the claim records the router at `cidr`, which must be a gateway or a route's next hop. Needs the role
+    /// `operator` in the pool's tenant.
     router: bool,
-    /// Its holder is a fixed host at `cidr`, which lies in a current or former DHCP range. This confirms that no other client leases
-    /// the address. It needs the role `operator` in the pool's tenant.
+    /// Whether the claim records a fixed host at `cidr`, which must lie in a current or former DHCP range. By setting
+    /// it, you confirm that the DHCP server has not leased the address to another client. Needs the role `operator` in
+    /// the pool's tenant.
     in_dhcp_range: bool,
 }
 
-/// The lifecycle of an exported claim.
+/// The phase and deadline of an exported claim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExportedStatus {
-    /// Its phase.
+    /// The exported claim's `status.phase`.
     #[schema(value_type = crate::inline_schemas::Phase)]
     pub phase: Phase,
-    /// Its `expiresAt` or, if it is released, its `reclaimAt`. An imported lease also lasts its full `ttlSeconds`.
+    /// The exported claim's `status.expiresAt` or, if the claim is released, its `status.reclaimAt`. The lease of an
+    /// imported claim also lasts at least its full `ttlSeconds`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ends_at: Option<Time>,
 }
@@ -139,82 +153,95 @@ pub struct ClaimStatus {
     /// `Allocated` at first, `InUse` once the holder has confirmed the claim, and `Released` after a release or the end of the lease.
     #[schema(value_type = crate::inline_schemas::Phase)]
     pub phase: Phase,
-    /// The block.
+    /// The block that was allocated to the claim.
     #[serde(rename = "allocatedCIDR")]
     pub allocated_cidr: Cidr,
-    /// For a single address: the address with the subnet's prefix length, as configured on an interface.
+    /// The claim's address with the subnet's prefix length, as it is configured on an interface. Absent unless the
+    /// block is a single address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(example = "10.244.0.5/24")]
     pub address: Option<String>,
-    /// The on-link prefix that the holder configures.
+    /// The subnet (on-link prefix) that the holder configures.
     pub subnet: Cidr,
-    /// The gateway that the holder configures. If the block is its own `subnet`, the pool's `first` or `last` applies to the block.
+    /// The gateway that the holder configures. If the block is its own `subnet`, the pool's rule `first` or `last`
+    /// selects an address in the block. Absent if there is no gateway.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub gateway: Option<Address>,
-    /// The routes that the holder adds, in order. Like `dns`, `mtu` and `parameters`, this is the current value of the pool or its
-    /// nearest ancestor, and is absent once the allocation has ended.
+    /// The routes that the holder configures, in order. They are the current routes of the claim's pool, which may
+    /// inherit them. Absent if the pool has none, and once the allocation has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routes: Option<Vec<Route>>,
-    /// The DNS resolver configuration.
+    /// The DNS resolver configuration for the holder. It is the current value of the claim's pool, which may inherit
+    /// it. Absent if the pool has none, and once the allocation has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dns: Option<Dns>,
-    /// The MTU of the holder's interface, in bytes.
+    /// The MTU of the holder's interface, in bytes. It is the current value of the claim's pool, which may inherit it.
+    /// Absent if the pool has none, and once the allocation has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mtu: Option<u32>,
-    /// Key-value pairs for the holder. The server does not interpret them.
+    /// Key-value pairs for the holder. They are the current `parameters` of the claim's pool, which may inherit them.
+    /// The server interprets only the key `vlan`. Absent if the pool has none, and once the allocation has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parameters: Option<Labels>,
-    /// The VLAN ID of its pool.
+    /// The effective VLAN ID of the claim's pool. Absent if the pool has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vlan: Option<u16>,
     /// The pool that the block is from.
     pub pool: PoolRef,
-    /// Identifies this allocation. Send it with the release as a fencing token.
+    /// A number that identifies this allocation and is never reused. Send it with the release, so that a delayed or
+    /// repeated release cannot free a newer allocation.
     pub generation: u64,
-    /// For a claim that has grown: its first prefix length. Requests for that length still match the claim.
+    /// The prefix length that the claim had before it first grew. A repeated request with that length still matches the
+    /// claim. Absent if the claim has not grown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grown_from: Option<u8>,
-    /// The program that manages it: `CNI`, `Kubernetes`, `LoadBalancers`, `NodeCIDRs` or `Terraform`. Later versions may add values.
+    /// The program that manages the claim: `CNI`, `Kubernetes`, `LoadBalancers`, `NodeCIDRs` or `Terraform`. Later
+    /// versions may add values. Absent if no program manages the claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manager: Option<String>,
-    /// For a block in its grace period: whether its claim has moved from it, so that it returns to nobody. Absent before state
-    /// version 6.
+    /// Whether the claim has moved from this block to another, so that no claim gets this block back during its grace
+    /// period. Present only for a block in its grace period, and from state version 6 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved: Option<bool>,
-    /// In a pool that has `takenFrom`: whether that pool has taken this claim in.
+    /// Whether the claim's pool took the claim over from another pool when it was inserted. Present only if the pool
+    /// has `status.takenFrom`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub taken_in: Option<bool>,
     /// Whether the holder got back a block that it had released.
     pub returned: bool,
-    /// When this generation was allocated.
+    /// When the allocation with this `generation` was made.
     pub allocated_at: Time,
     /// When the block was first allocated to this holder, before any rename, move, release and return.
     pub first_allocated_at: Time,
-    /// For a returned block: when it was last released.
+    /// When the holder last released the block before getting it back. Present only for a returned block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previously_released_at: Option<Time>,
-    /// When its use was confirmed.
+    /// When the holder confirmed that it uses the block. Absent if it has not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub in_use_at: Option<Time>,
-    /// When the lease expires. It may end later than this, but never earlier.
+    /// When the claim's lease expires. The lease may end later than this, but never earlier. Absent if the claim has no
+    /// lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
-    /// When the block was released.
+    /// When the block was released. Absent while the claim holds it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub released_at: Option<Time>,
-    /// When the grace period ends. The block may be freed later than this, but never earlier. Absent if an operator must reclaim
-    /// it, or if it is already free.
+    /// When the grace period of a released block ends. The block may become free later than this, but never earlier.
+    /// Absent if the claim is not released, if an operator must reclaim the block, or if the grace period has already
+    /// ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reclaim_at: Option<Time>,
-    /// The revision of its last change.
+    /// The revision of the claim's last change.
     pub revision: u64,
-    /// Kubernetes-style conditions.
+    /// The claim's conditions, in the format of Kubernetes. `Allocated` is always present, and is `False` after a
+    /// release. `Expiring` appears shortly before the claim's lease ends.
     pub conditions: Vec<Condition>,
 }
 
 impl Claim {
-    /// The program that manages it. A server of 0.4.0 or earlier shows only the legacy keys.
+    /// Returns the program that manages the claim, if any. A server of version 0.4.0 or earlier sends no
+    /// `status.manager`, so the claim's name and the legacy label and annotation keys are the fallback.
     pub fn manager(&self) -> Option<Manager> {
         match &self.status.manager {
             Some(shown) => Manager::ALL.into_iter().find(|it| it.as_str() == shown),
@@ -226,7 +253,7 @@ impl Claim {
         }
     }
 
-    /// Adds the tenant, for a list across tenants.
+    /// Converts a claim's view to a response that includes its `tenant`, for a list across tenants.
     pub fn with_tenant(view: &ClaimView) -> Self {
         Self {
             tenant: Some(view.spec.tenant.clone()),

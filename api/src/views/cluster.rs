@@ -11,7 +11,7 @@ use crate::scalar::{Hex128, Time};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Cluster {
-    /// A random id generated when the cluster formed. Absent before that.
+    /// The cluster's random ID, which is generated when the cluster forms. Absent until the cluster has formed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<Hex128>,
     /// The id of the responding node.
@@ -19,32 +19,34 @@ pub struct Cluster {
     /// The leader's id. Absent if the node knows no leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<u64>,
-    /// The node's Raft term.
+    /// The responding node's Raft term.
     pub term: u64,
-    /// The index of the last entry in its log.
+    /// The index of the last entry in the responding node's Raft log.
     pub last_log_index: u64,
-    /// The index of the last entry that it has applied.
+    /// The index of the last log entry that the responding node has applied.
     pub applied_index: u64,
-    /// The revision of its state.
+    /// The revision of the responding node's state.
     pub revision: u64,
     /// The active state version, which determines the rules and the record format. See `POST /v1/cluster/upgrade`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_version: Option<u32>,
-    /// The revision at which that version was activated. It applies to later revisions. Absent for the first version.
+    /// The revision at which the active state version was activated. The version applies to later revisions. Absent for
+    /// the first version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_version_revision: Option<u64>,
-    /// When that version was activated.
+    /// When the active state version was activated. Absent for the first version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_version_at: Option<Time>,
-    /// The total by which tests have advanced the replicated clock, in milliseconds. Absent if they never did.
+    /// The total time by which tests have advanced the replicated clock, in milliseconds. Absent if the clock was never
+    /// advanced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_advanced_ms: Option<u64>,
     /// Whether the responding node was started with `--test-clock`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub test_clock: bool,
-    /// The members, by id.
+    /// The cluster's members, in order of ID.
     pub members: Vec<Member>,
-    /// The latest backups. Absent if the node runs 0.5.0 or older.
+    /// The times of the latest backups. Absent if the responding node runs version 0.5.0 or older.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupStatus>,
     /// A follow-up step for the operator, if one is needed.
@@ -56,16 +58,17 @@ pub struct Cluster {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupStatus {
-    /// When a full backup was last downloaded. Absent if none was.
+    /// When a full backup was last downloaded. Absent if no download is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_full_at: Option<Time>,
-    /// How long ago that was, in milliseconds.
+    /// The time since the last download of a full backup, in milliseconds. Absent if `lastFullAt` is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_full_age_ms: Option<u64>,
-    /// Up to when the continuous backup is complete. Absent if there is none.
+    /// The time up to which the continuous backup is complete. Absent if there is no continuous backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub complete_until: Option<Time>,
-    /// How long ago that was, in milliseconds. Up to three seconds are normal.
+    /// The time since `completeUntil`, in milliseconds, by which the continuous backup lags. Up to three seconds are
+    /// normal. Absent if there is no continuous backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follower_lag_ms: Option<u64>,
 }
@@ -76,7 +79,7 @@ pub struct BackupStatus {
 pub struct ClockAdvanced {
     /// The total by which tests have advanced the clock, in milliseconds.
     pub clock_advanced_ms: u64,
-    /// The revision.
+    /// The revision after this request.
     pub revision: u64,
 }
 
@@ -84,28 +87,30 @@ pub struct ClockAdvanced {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Member {
-    /// Its id.
+    /// The member's node ID.
     pub id: u64,
-    /// Whether it votes.
+    /// Whether the member is a voter, or a learner, which does not vote.
     pub role: MemberRole,
-    /// The peer address at which the other nodes reach it.
+    /// The `host:port` at which the other nodes reach the member.
     pub address: String,
-    /// The URL at which clients reach it.
+    /// The URL at which clients reach the member. Absent if it is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_url: Option<String>,
-    /// The index of the last entry known to be replicated to it. Only the leader reports this.
+    /// The index of the last log entry that is known to be replicated to the member. Present only if the responding
+    /// node is the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub matched_index: Option<u64>,
-    /// How long ago the answering node last heard from it, in milliseconds.
+    /// How long ago the responding node last heard from the member, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_contact_ms: Option<u64>,
-    /// The newest `stateVersion` that its binary supports. Absent if the responding node does not know.
+    /// The newest `stateVersion` that the member's binary supports. Absent if the responding node does not know it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub knows_state_version: Option<u32>,
-    /// The version of its binary; absent while the answering node is not connected to it.
+    /// The version of the member's binary. Absent while the responding node is not connected to the member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Why the answering node has no connection to it although it is reachable, such as a TLS mismatch.
+    /// Why the responding node cannot connect to the member although the member is reachable, such as a TLS mismatch.
+    /// Absent if there is no such error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_error: Option<String>,
 }
@@ -119,7 +124,7 @@ impl Member {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Rebuild {
-    /// The member.
+    /// The ID of the member whose state is rebuilt.
     pub id: u64,
     /// Whether the member serves from its rebuilt state. While this is false, the rebuild is still running.
     pub done: bool,
@@ -129,9 +134,9 @@ pub struct Rebuild {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum MemberRole {
-    /// It votes and counts for the quorum.
+    /// A member that votes and counts towards the quorum.
     Voter,
-    /// It receives the log and does not vote.
+    /// A member that receives the log but does not vote.
     Learner,
 }
 
@@ -144,15 +149,15 @@ impl fmt::Display for MemberRole {
     }
 }
 
-/// A hash of the state after a log entry. It must be equal on every node.
+/// A hash of the state after a log entry. All nodes must have the same hash for the same entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Digest {
-    /// The revision of the state.
+    /// The revision of the state that was hashed.
     pub revision: u64,
-    /// The index of the log entry after which it was computed.
+    /// The index of the log entry after which the hash was computed.
     pub index: u64,
-    /// The hash.
+    /// The hash of the node's state.
     pub digest: Hex128,
 }
 
@@ -160,7 +165,7 @@ pub struct Digest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Health {
-    /// `ok` or `failing`.
+    /// The result of the health check: `ok` or `failing`.
     pub status: String,
     /// Why the check fails. Empty if it passes.
     pub reasons: Vec<String>,
@@ -170,7 +175,7 @@ pub struct Health {
 }
 
 impl Health {
-    /// Healthy if and only if `reasons` is empty.
+    /// Builds the result of a health check, which passes if and only if `reasons` is empty.
     pub fn of(reasons: Vec<String>) -> Self {
         let status = if reasons.is_empty() { "ok" } else { "failing" };
         Self {

@@ -19,24 +19,26 @@ use crate::scalar::{Cidr, Hex128, Time};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EventPage {
-    /// The retained events after `after`, oldest first.
+    /// The retained events that follow the position in the parameter `after`, oldest first.
     pub items: Vec<LoggedEvent>,
-    /// Whether more events follow.
+    /// Whether more events follow this page.
     pub more: bool,
     /// The cluster's id.
     pub cluster_id: Hex128,
-    /// The time of the hosts' clocks when the page was read.
+    /// The time at which the page was read, according to the clocks of the nodes' hosts.
     pub now: Time,
-    /// The newest event that was dropped. If it comes after `after`, events are missing before this page.
+    /// The newest event that the cluster has dropped from its history. If this event comes after the position in the
+    /// parameter `after`, events are missing before this page. Absent if no event was dropped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dropped: Option<Dropped>,
-    /// The last 64 restores, oldest first.
+    /// The cluster's last 64 restores from a backup, oldest first. Absent if there were none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restores: Vec<EventRestore>,
-    /// The last 16 corrections of the cluster's time, oldest first. The items have their corrected dates.
+    /// The last 16 corrections of the cluster's time, oldest first. The events in `items` already have their corrected
+    /// times. Absent if there were no corrections.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub time_corrections: Vec<TimeCorrection>,
-    /// Why recent events may carry the wrong date.
+    /// Why recent events may have the wrong time. Absent if there is no such doubt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
     /// The revision at which the page was read.
@@ -47,67 +49,72 @@ pub struct EventPage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LoggedEvent {
-    /// When it happened.
+    /// When the event happened.
     pub at: Time,
-    /// Its revision.
+    /// The revision that created the event.
     pub revision: u64,
-    /// Its position among the events of that revision, from 0.
+    /// The event's position among the events of its revision, starting at 0.
     pub ordinal: u32,
     /// The replicated clock at the event, in milliseconds.
     pub clock_ms: u64,
-    /// What happened.
+    /// The type of the event, such as `allocated` or `poolCreated`.
     #[serde(rename = "type")]
     pub kind: WatchType,
-    /// The allocation of the claim or child pool that it concerns.
+    /// The allocation of the claim or child pool that the event concerns. Absent if the event concerns no allocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allocation: Option<LoggedAllocation>,
-    /// The allocation's block is free from this event on.
+    /// Whether the allocation's block is free from this event on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schema(default = false)]
     pub frees: bool,
-    /// The allocation's pool was closed after a restore: the event records what had happened before.
+    /// Whether the allocation's pool was closed for a recovery after a restore. If so, the event records something that
+    /// had already happened earlier.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schema(default = false)]
     pub recovery: bool,
-    /// Who requested it. Absent if a timer caused it, such as a lease expiry, or if access control was disabled.
+    /// Who requested the change, such as `token:ci`. Absent if a timer caused the event, as at the end of a claim's
+    /// lease, or if access control was disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub actor: Option<String>,
-    /// The address that the request came from.
+    /// The network address that the request came from. Absent if none was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// The tenant, in an event without an allocation.
+    /// The tenant that the event concerns. Absent if the event has an `allocation`, which names the tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub tenant: Option<Name>,
-    /// The pool, in an event without an allocation.
+    /// The pool that the event concerns. Absent if the event has an `allocation`, which names the pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub pool: Option<Name>,
-    /// The token, binding or class.
+    /// The name of the token, binding or class that the event concerns. Absent for other events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub name: Option<Name>,
-    /// In a `poolMoved` event: the addresses that have moved to another space.
+    /// The addresses that have moved to another address space. Present only in the `poolMoved` event of such a move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved: Option<LoggedMove>,
-    /// The change of a claim that it is a part of. A rename or move consists of a release and an allocation.
+    /// The larger change of a claim that this event belongs to, if any. For example, a rename or move consists of a
+    /// release and an allocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part_of: Option<HoldingChange>,
-    /// In a `claimChanged` event: the values before it. Absent before state version 6.
+    /// The labels and description that the claim had before the edit. Present only in a `claimChanged` event, and from
+    /// state version 6 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced: Option<EarlierValues>,
-    /// In the event of a pool: the pool of that name before and after the revision. Absent before state version 6.
+    /// The pool with the event's pool name, as it was before and after the event's revision. Present only in the event
+    /// of a pool, and from state version 6 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool_change: Option<LoggedPoolChange>,
 }
 
-/// The change of a pool.
+/// A pool before and after a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LoggedPoolChange {
-    /// Absent if no pool had that name.
+    /// The pool before the change. Absent if no pool had the name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<LoggedPool>,
-    /// Absent if no pool has that name afterwards.
+    /// The pool after the change. Absent if no pool has the name afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<LoggedPool>,
 }
@@ -115,18 +122,18 @@ pub struct LoggedPoolChange {
 /// The place of a pool in the address plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LoggedPool {
-    /// The address space (routing domain).
+    /// The pool's address space (routing domain).
     #[schema(value_type = String)]
     pub space: Name,
-    /// Its CIDRs.
+    /// The pool's CIDRs.
     pub cidrs: Vec<Cidr>,
-    /// Its parent.
+    /// The pool's parent. Absent for a root pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<PoolRef>,
-    /// Its labels.
+    /// The pool's labels. Absent if it has none.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
-    /// Its description.
+    /// The pool's description. Absent if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
 }
@@ -146,18 +153,18 @@ impl From<&PoolView> for LoggedPool {
     }
 }
 
-/// The move of a pool to another space. The allocations in it get no events.
+/// The move of a pool to another address space. The allocations in the pool get no events of their own.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LoggedMove {
-    /// The tenants of the pool and of its descendants.
+    /// The tenants of the moved pool and of its descendants.
     #[schema(value_type = Vec<String>)]
     pub tenants: Vec<Name>,
     /// The pool's CIDRs.
     pub cidrs: Vec<Cidr>,
-    /// The space before.
+    /// The pool's address space before the move.
     #[schema(value_type = String)]
     pub from: Name,
-    /// The space afterwards.
+    /// The pool's address space after the move.
     #[schema(value_type = String)]
     pub to: Name,
 }
@@ -166,9 +173,9 @@ pub struct LoggedMove {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LoggedAllocation {
-    /// The block.
+    /// The allocated block.
     pub cidr: Cidr,
-    /// The address space (routing domain).
+    /// The block's address space (routing domain).
     #[schema(value_type = String)]
     pub space: Name,
     /// The tenant of the pool.
@@ -186,48 +193,51 @@ pub struct LoggedAllocation {
     /// The name of the claim or child pool.
     #[schema(value_type = String)]
     pub holder: Name,
-    /// Its owner, which does not change during an allocation.
+    /// The holder's owner, which does not change during an allocation. Absent if the holder has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub owner: Option<Owner>,
-    /// Identifies the allocation.
+    /// A number that identifies the allocation and is never reused.
     pub generation: u64,
-    /// Its phase after the event.
+    /// The allocation's phase after the event.
     #[schema(value_type = crate::inline_schemas::Phase)]
     pub phase: Phase,
-    /// When it began.
+    /// When the allocation began.
     pub since: Time,
-    /// When it was released or expired.
+    /// When the allocation was released or expired. Absent while it is active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub released_at: Option<Time>,
-    /// When it was restored from a backup, if it began before the last restore.
+    /// When the allocation was restored from a backup. Present only if the allocation began before the last restore
+    /// that precedes the event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_at: Option<Time>,
-    /// The holder's labels after the event. If a later edit lacks `replaced`, this may be a later value.
+    /// The holder's labels after the event. If the event of a later edit has no `replaced`, these may be the labels
+    /// from after that edit.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
-    /// The holder's description after the event. If a later edit lacks `replaced`, this may be a later value.
+    /// The holder's description after the event. If the event of a later edit has no `replaced`, this may be the
+    /// description from after that edit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
 }
 
-/// The newest event that was dropped.
+/// The newest event that the cluster has dropped from its history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Dropped {
-    /// Its revision.
+    /// The revision of the dropped event.
     pub revision: u64,
-    /// Its position among the events of that revision.
+    /// The dropped event's position among the events of its revision.
     pub ordinal: u32,
-    /// When it happened.
+    /// When the dropped event happened.
     pub at: Time,
 }
 
-/// A restore: the events of the lost cluster after `backupRevision` are not in this one.
+/// A restore from a backup. The restored cluster lacks the events that the old cluster had after `backupRevision`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EventRestore {
-    /// The cluster that the backup was taken from.
+    /// The ID of the cluster that the backup was taken from.
     pub backup_cluster_id: Hex128,
     /// The last revision in the backup.
     pub backup_revision: u64,
@@ -241,40 +251,43 @@ pub struct EventRestore {
     pub restored_at: Time,
 }
 
-/// A correction of the cluster's time, with all that is needed to redate events that were read before it.
+/// A correction of the cluster's time. It has the values that a client needs to correct the times of events that it
+/// read earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TimeCorrection {
-    /// When it was made.
+    /// When the correction was made.
     pub at: Time,
     /// The replicated clock at the correction, in milliseconds.
     pub clock_ms: u64,
-    /// By how much the time was set back.
+    /// How far the cluster's time was set back, in milliseconds.
     pub step_ms: u64,
-    /// The last moment whose date was right, if one is known.
+    /// The last moment before the correction at which the cluster's time was right. Absent if no such moment is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anchor_at: Option<Time>,
-    /// The replicated clock at `anchorAt`, in milliseconds.
+    /// The replicated clock at `anchorAt`, in milliseconds. Absent if `anchorAt` is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anchor_clock_ms: Option<u64>,
-    /// The first revision that was redated.
+    /// The first revision whose events got a corrected time.
     pub first_revision: u64,
-    /// Events from this revision on are dated backwards from `at` using the replicated clock; earlier ones are dated forwards from
+    /// The revision at which the method of correction changes. The times of events from this revision on are computed
+    /// backwards from `at` with the replicated clock. The times of earlier events are computed forwards from
     /// `anchorAt`.
     pub exact_revision: u64,
-    /// The last revision that was redated.
+    /// The last revision whose events got a corrected time.
     pub last_revision: u64,
 }
 
 impl LoggedEvent {
-    /// `restores`: those of the cluster.
+    /// Converts an event for the event list. `restores` has the cluster's restores, oldest first.
     pub fn of(event: &FeedEvent, restores: &[Restore]) -> Self {
         let change = Change::from(&event.change);
         let mut earlier = restores.iter().rev();
         let restore = earlier.find(|restore| restore.revision <= change.revision);
         let allocation = event.allocation.as_ref();
         let allocation = allocation.map(|view| LoggedAllocation::from_view(view, restore));
-        // The events of the restore itself were made offline, with the time of the backup.
+        // Date the restore's own events at the time of the restore. They were created offline, and so carry the time of
+        // the backup.
         let offline = restore.filter(|restore| change.at.0 <= restore.backup_at_ms);
         Self {
             at: change

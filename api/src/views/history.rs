@@ -17,13 +17,13 @@ use crate::scalar::{Cidr, Time};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HistoryPage<L> {
-    /// The page.
+    /// The page's items, next page token and revision.
     #[serde(flatten)]
     pub list: L,
     /// The start of the retained history. Nodes of version 0.2.0 omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_since: Option<Time>,
-    /// The periods in it that a restore from a backup has lost, oldest first.
+    /// The periods of the history that were lost in a restore from a backup, oldest first. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history_gaps: Vec<HistoryGap>,
 }
@@ -31,9 +31,9 @@ pub struct HistoryPage<L> {
 /// A period whose changes are unknown, because the cluster was restored from a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HistoryGap {
-    /// The time of the backup.
+    /// The start of the gap, which is the time of the backup.
     pub from: Time,
-    /// The time of the restore.
+    /// The end of the gap, which is the time of the restore.
     pub to: Time,
 }
 
@@ -41,12 +41,12 @@ pub struct HistoryGap {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Holding {
-    /// The block.
+    /// The allocated block.
     pub cidr: Cidr,
-    /// The address family.
+    /// The block's address family.
     #[schema(value_type = crate::inline_schemas::Family)]
     pub family: Family,
-    /// The address space (routing domain).
+    /// The block's address space (routing domain).
     #[schema(value_type = String)]
     pub space: Name,
     /// The pool that the block is from.
@@ -54,69 +54,80 @@ pub struct Holding {
     /// Whether the holder is a claim or a child pool.
     #[schema(value_type = crate::inline_schemas::Purpose)]
     pub purpose: Purpose,
-    /// The claim, for purposes `Claim` and `Reservation`.
+    /// The name of the claim that held the block. Present only for the purposes `Claim` and `Reservation`, if the
+    /// caller may see the claim's tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub claim: Option<Name>,
-    /// The child pool, for purpose `Child`.
+    /// The name of the child pool that held the block. Present only for the purpose `Child`, if the caller may see the
+    /// child pool's tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub child: Option<Name>,
-    /// The holder's tenant. Present in lists across tenants, and if the holder belongs to another tenant, in which case its name,
-    /// owner and labels are hidden.
+    /// The holder's tenant. Present in lists across tenants. Also present if the holder belongs to another tenant, in
+    /// which case the holder's name, owner and labels are hidden.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub tenant: Option<Name>,
-    /// The holder's owner key.
+    /// The holder's `owner`. Absent if the holder has none, or belongs to a tenant that the caller may not see.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub owner: Option<Owner>,
-    /// Its labels, as last edited.
+    /// The holder's labels, as of its last edit. Absent if it has none.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
-    /// Its description, as last edited.
+    /// The holder's description, as of its last edit. Absent if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
-    /// Identifies this allocation. Use it as a fencing token.
+    /// A number that identifies this allocation and is never reused. Send it with a release, so that a delayed release
+    /// cannot free a newer allocation.
     pub generation: u64,
     /// The lifecycle phase; `Released` once the allocation has ended.
     #[schema(value_type = crate::inline_schemas::Phase)]
     pub phase: Phase,
-    /// When it began.
+    /// When the allocation began.
     pub from: Time,
-    /// The revision at which it began. Absent if that is before the retained history.
+    /// The revision at which the allocation began. Absent if that revision is older than the retained history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_revision: Option<u64>,
-    /// Who requested it.
+    /// Who requested the allocation, such as `token:ci`. Absent if that is unknown or hidden from the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_by: Option<String>,
-    /// When it ended. Absent while it is active.
+    /// When the allocation ended. Absent while it is active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Time>,
-    /// The revision at which it ended.
+    /// The revision at which the allocation ended. Absent while it is active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_revision: Option<u64>,
-    /// Who ended it.
+    /// Who ended the allocation, such as `token:ci`. Absent while it is active, and if the actor is unknown or hidden
+    /// from the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_by: Option<String>,
-    /// Why it ended.
+    /// Why the allocation ended: `released`, `expired` or `poolDeleted`. Once a grace period has ended, the value is
+    /// `reclaimed` if the block became free, or `returned` if its holder got it back. Absent while the allocation is
+    /// active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = crate::inline_schemas::EndReason)]
     pub reason: Option<HoldingReason>,
-    /// The change that replaced it, if it ended without a release. `reason` is then absent, except after a move.
+    /// The change that replaced this allocation with another, such as a rename. If it is present, `reason` is absent,
+    /// except after a move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<HoldingChange>,
-    /// The revision at which the block stopped being kept for its holder. Absent until then.
+    /// The revision at which the block became free or was allocated again. Absent while the allocation is active or its
+    /// block is kept for the holder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gone_revision: Option<u64>,
-    /// The labels and descriptions that edits have replaced, oldest first, from `since` on; at most 16.
+    /// The holder's earlier labels and descriptions, which edits have replaced, oldest first. The list starts at the
+    /// parameter `since`, and has at most 16 entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<EarlierValues>,
-    /// More edits may follow those in `earlier`. Repeat the request with a later `since`.
+    /// Whether the holder may have more edits than `earlier` lists. To get them, repeat the request with a later
+    /// `since`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schema(default = false)]
     pub earlier_omitted: bool,
-    /// Its values before this time are unknown, because it was edited before state version 6.
+    /// The time before which the holder's labels and description are unknown, because an edit before state version 6
+    /// did not record them. Absent if there was no such edit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub values_unknown_before: Option<Time>,
 }
@@ -129,10 +140,10 @@ pub struct EarlierValues {
     pub to: Time,
     /// The revision of the edit.
     pub to_revision: u64,
-    /// The labels.
+    /// The labels before the edit. Absent if there were none.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
-    /// The description.
+    /// The description before the edit. Absent if there was none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
 }
@@ -165,7 +176,7 @@ pub enum HoldingReason {
 }
 
 impl Holding {
-    /// As `viewer` may see it.
+    /// Builds a history item. The holder's name and metadata are hidden if `viewer` may not see the holder's tenant.
     pub fn of(view: &HoldingView, viewer: Viewer<'_>) -> Self {
         let (tenant, name) = &view.holder;
         let seen = viewer.sees(tenant);
@@ -236,7 +247,8 @@ impl Holding {
         }
     }
 
-    /// Its holder, `claim c` or `pool p`; `None` for another tenant's.
+    /// Returns the allocation's holder as `claim NAME` or `pool NAME`, or `None` if the holder belongs to another
+    /// tenant and is hidden.
     pub fn holder_name(&self) -> Option<String> {
         match (&self.claim, &self.child) {
             (Some(claim), _) => Some(format!("claim {claim}")),

@@ -17,36 +17,40 @@ use crate::scalar::{Cidr, Decimal, Ratio, Time};
 pub struct Lookup {
     /// The address or block that was looked up.
     pub cidr: Cidr,
-    /// The address space (routing domain).
+    /// The address space (routing domain) that was searched.
     #[schema(value_type = String)]
     pub space: Name,
-    /// The pools that contain it, root first. Empty if there are none.
+    /// The pools that contain the address or block, with the root pool first. Empty if there are none.
     pub pools: Vec<PoolRef>,
-    /// The allocation that contains it in the innermost pool. For exactly a child pool's block, this is the child pool's
-    /// allocation. Absent if no single allocation covers it.
+    /// The allocation that contains the address or block, in the innermost pool. If you look up exactly the block of a
+    /// child pool, this is the child pool's allocation. Absent if no single allocation covers the block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allocation: Option<Allocation>,
     /// `true` if no single allocation covers the block, but part of it is allocated. Absent otherwise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schema(default = false)]
     pub held_in_part: bool,
-    /// The claim that holds it.
+    /// The claim that holds the address or block. Absent if no claim holds it, or if the claim belongs to a tenant that
+    /// the caller may not see.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<Claim>,
-    /// Who requested the allocation.
+    /// Who requested the allocation, such as `token:ci`. Absent if that is unknown or hidden from the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
-    /// The results for the tenant's other address spaces in which a pool contains it.
+    /// The results of the same lookup in the tenant's other address spaces. Only spaces in which a pool contains the
+    /// address or block are listed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(no_recursion)]
     pub elsewhere: Vec<Lookup>,
-    /// With `at`: the start of the retained history.
+    /// The start of the retained history. Present only in a lookup of a past moment, with the parameter `at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_since: Option<Time>,
-    /// With `at`: why the answer may be wrong, such as uncertain dates of the events around that time.
+    /// Why the result of a lookup with the parameter `at` may be wrong, such as uncertain times of the events around
+    /// that moment. Absent if there is no such doubt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
-    /// With `at`: the labels and other values of that time were not recorded, so the result may show later ones.
+    /// Whether a lookup with the parameter `at` may show later labels and other values, because the values of that
+    /// moment were not recorded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schema(default = false)]
     pub values_unknown: bool,
@@ -55,7 +59,7 @@ pub struct Lookup {
 }
 
 impl Lookup {
-    /// As `viewer` may see it.
+    /// Builds the response to a lookup, without the names and claims that `viewer` may not see.
     pub fn of(view: &LookupView, space: &Name, viewer: Viewer<'_>, revision: u64) -> Self {
         let pools = view.pools.iter().map(|(tenant, name)| match viewer {
             Viewer::Admin => PoolRef {
@@ -96,7 +100,8 @@ impl Lookup {
         self.warning = Some(all.join(" "));
     }
 
-    /// Marks the values as those of a later time, for a reason that follows "because".
+    /// Sets `values_unknown`, and adds a warning that the shown values may be from a later time. `reason` follows the
+    /// word "because" in the warning.
     pub fn warn_of_unknown_values(&mut self, reason: &str) {
         self.values_unknown = true;
         self.warn(format!("The labels and other values at that time are unknown, because {reason}. Those shown may be later ones."));
@@ -107,7 +112,7 @@ impl Lookup {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PoolTree {
-    /// The pool itself.
+    /// The pool at the root of the tree.
     #[serde(flatten)]
     pub pool: TreeNode,
     /// The revision at which the result was read.
@@ -118,37 +123,39 @@ pub struct PoolTree {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TreeNode {
-    /// Its name; absent for another tenant's.
+    /// The pool's name. Absent if the pool belongs to another tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub name: Option<Name>,
-    /// Its tenant, if that is another tenant.
+    /// The tenant that owns the pool. Present only if that is another tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub tenant: Option<Name>,
-    /// Its blocks.
+    /// The pool's CIDRs.
     pub cidrs: Vec<Cidr>,
-    /// Its address counts.
+    /// The pool's size and usage, in numbers of addresses.
     pub capacity: Capacity,
-    /// (allocated + released) / (total − reserved).
+    /// The share of the pool's unreserved addresses that is allocated or kept after a release, from 0 to 1. In terms of
+    /// `capacity`: (allocated + released) / (total − reserved).
     pub utilization: Ratio,
-    /// How close it is to refusing claims, as in a pool's status.
+    /// How close the pool is to refusing claims, from 0 to 1, as in the pool's `status.fullness`. Absent if the pool
+    /// cannot run out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fullness: Option<Ratio>,
     /// Number of addresses allocated to claims in this pool and its descendants.
     pub held_below: Decimal,
-    /// Its labels.
+    /// The pool's labels. Empty if the pool belongs to another tenant.
     #[serde(default)]
     pub labels: Labels,
-    /// How many child pools it has.
+    /// The number of the pool's direct child pools.
     pub children_total: u64,
-    /// Its child pools, by address. Fewer than `childrenTotal` if the tree was truncated.
+    /// The pool's child pools, in order of address. There are fewer than `childrenTotal` if the tree was truncated.
     #[schema(no_recursion)]
     pub children: Vec<TreeNode>,
 }
 
 impl PoolTree {
-    /// As `viewer` may see it.
+    /// Builds the response for a pool tree, without the names and labels that `viewer` may not see.
     pub fn of(tree: &view::TreeNode, viewer: Viewer<'_>, revision: u64) -> Self {
         Self {
             pool: TreeNode::from_view(tree, viewer),
@@ -158,7 +165,7 @@ impl PoolTree {
 }
 
 impl TreeNode {
-    /// Pools nest at most 16 deep, which bounds the recursion.
+    /// Converts a pool and its descendants recursively. Pools nest at most 16 deep, which bounds the recursion.
     fn from_view(node: &view::TreeNode, viewer: Viewer<'_>) -> Self {
         let seen = viewer.sees(&node.tenant);
         Self {

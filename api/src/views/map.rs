@@ -8,46 +8,48 @@ use utoipa::ToSchema;
 
 use crate::problem::Viewer;
 
-/// One page of a pool's layout, as runs by address.
+/// A page of a pool's layout, as a list of runs: ranges of adjacent blocks in the same state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PoolMap {
-    /// The prefix length of a cell. Smaller blocks are not shown separately.
+    /// The prefix length of a cell, which is the map's resolution. Smaller blocks are not shown separately.
     pub prefix_length: u8,
-    /// The runs, by address and without gaps inside a CIDR.
+    /// The runs, in order of address. There are no gaps between the runs in a CIDR.
     pub items: Vec<Run>,
-    /// `from` of the next page; absent on the last page.
+    /// The address to pass as the parameter `from` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub next: Option<Address>,
-    /// The revision that is shown.
+    /// The revision at which the page was read.
     pub revision: u64,
 }
 
-/// Adjacent blocks of one kind.
+/// A range of adjacent blocks in the same state, in a pool's layout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Run {
-    /// Its first address.
+    /// The first address of the run.
     #[schema(value_type = String)]
     pub first: Address,
-    /// Its last address.
+    /// The last address of the run.
     #[schema(value_type = String)]
     pub last: Address,
-    /// Its state.
+    /// The state of the run's addresses.
     pub state: RunState,
-    /// The number of allocations in it; absent if it is free or mixed.
+    /// The number of allocations in the run. Absent if the run is free or mixed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holds: Option<u64>,
-    /// The child pool, if it belongs to the caller's tenant.
+    /// The name of the child pool that holds the run. Absent unless the state is `Child` and the child pool belongs to
+    /// the caller's tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub child: Option<Name>,
-    /// The tenant of a child pool, if that is another tenant.
+    /// The tenant of the child pool that holds the run. Present only if that is another tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub tenant: Option<Name>,
-    /// Length of the largest free block in a mixed run; absent if nothing in it is free.
+    /// The prefix length of the largest free block in a mixed run. Absent for other runs, and if nothing in the run is
+    /// free.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub largest_free_prefix_length: Option<u8>,
 }
@@ -55,24 +57,24 @@ pub struct Run {
 /// The state of a run or cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub enum RunState {
-    /// Free.
+    /// The addresses are free.
     Free,
-    /// Allocated to claims.
+    /// The addresses are allocated to claims.
     Allocated,
-    /// Allocated to claims and confirmed by their holders.
+    /// The addresses are allocated to claims whose holders have confirmed their use.
     InUse,
-    /// Released, and in its grace period.
+    /// The addresses were released, and are in their grace period.
     Released,
-    /// Reserved.
+    /// The addresses are reserved.
     Reserved,
-    /// Allocated to a child pool.
+    /// The addresses are allocated to a child pool.
     Child,
-    /// Cells that contain smaller allocations.
+    /// The cells contain allocations that are smaller than a cell.
     Mixed,
 }
 
 impl PoolMap {
-    /// The document, without the names that `viewer` may not see.
+    /// Builds the response for a page of a pool's layout, without the names that `viewer` may not see.
     pub fn of(view: &MapView, viewer: Viewer<'_>, revision: u64) -> Self {
         Self {
             prefix_length: view.prefix_length,

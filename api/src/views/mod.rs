@@ -92,8 +92,8 @@ pub struct ListOf<I> {
     pub revision: u64,
 }
 
-/// Converts each item to its view only while serializing it. Converting a thousand at once would take several times the memory, and
-/// most of a page's time.
+/// Serializes a slice as a list, converting each item with `F` only while that item is serialized. Converting a
+/// thousand items at once would take several times the memory, and most of a page's time.
 #[derive(Debug)]
 pub struct Shown<'a, V, F>(pub &'a [V], pub F);
 
@@ -107,9 +107,10 @@ impl<V, T: Serialize, F: Fn(&V) -> T> Serialize for Shown<'_, V, F> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Free {
-    /// The free blocks: by address if a prefix length was requested, otherwise the maximal blocks, largest first.
+    /// The free blocks. With the parameter `prefixLength`, these are blocks of that length, in order of address.
+    /// Otherwise they are the largest possible free blocks, largest first.
     pub items: Vec<Cidr>,
-    /// The total number of such blocks, if `count` was requested.
+    /// The total number of free blocks that match the request. Present only with the parameter `count`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<Decimal>,
     /// The revision at which the result was read.

@@ -15,72 +15,77 @@ use crate::fields::{Alias, PoolRef};
 use crate::network_config::Route;
 use crate::scalar::Cidr;
 
-/// Fields of a pool that a merge does not drop: they describe its addresses, or are combined.
+/// The pool fields that are left out when listing the settings that a merge drops. They describe a pool's identity and
+/// addresses, or the merge combines them.
 const MERGE_DIFF_IGNORED_FIELDS: [&str; 6] =
     ["name", "cidr", "cidrs", "prefixLength", "exclude", "status"];
 
-/// What a change of the plan did or, in a dry run, would do.
+/// What a change of the address plan did or, in a dry run, would do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PlanChange {
-    /// The revision before the change. Send the one of a preview with the change, to get exactly what it showed.
+    /// The revision before the change. To apply a change exactly as a dry run showed it, send the dry run's value as
+    /// `atRevision` in the request.
     pub at_revision: u64,
     /// The affected pools and their parents before the change, parents first; at most 1,000. Empty if nothing changes.
     pub before: Vec<PlanPool>,
-    /// The same after the change.
+    /// The affected pools and their parents after the change, parents first; at most 1,000.
     pub after: Vec<PlanPool>,
-    /// The number of claims whose mask, gateway or routes change.
+    /// The number of claims whose subnet mask, gateway or routes change.
     pub holders_total: u64,
-    /// Those claims, by address: up to 65,536 in a dry run, and otherwise 100.
+    /// The claims whose subnet mask, gateway or routes change, in order of address. A dry run lists up to 65,536, and a
+    /// real change up to 100.
     pub holders: Vec<HolderChange>,
-    /// The routes that change, by pool.
+    /// The routes that change, for each affected pool. Absent if no routes change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<RoutesChange>,
-    /// For a merge: the settings in which the absorbed pools differ from the result.
+    /// The settings in which the pools that a merge absorbs differ from the merged pool. Absent if there are none, and
+    /// for other changes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<SettingDifference>,
-    /// What changes for the tenants that share the pools, for tokens that are bound to them, and for the quota.
+    /// Descriptions of what changes for the tenants that share the pools, for tokens that are limited to the pools, and
+    /// for the quota. Absent if none of these is affected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub access: Vec<String>,
 }
 
-/// A pool before or after a change of the plan.
+/// A pool before or after a change of the address plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PlanPool {
-    /// Its name.
+    /// The pool's name.
     #[schema(value_type = String)]
     pub name: Name,
-    /// Its parent. Absent for a root pool.
+    /// The pool's parent. Absent for a root pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<PoolRef>,
-    /// Its address space (routing domain).
+    /// The pool's address space (routing domain).
     #[schema(value_type = String)]
     pub space: Name,
-    /// Its CIDRs, each with its subnet and gateway.
+    /// The pool's CIDRs, each with its subnet and gateway.
     pub cidrs: Vec<ResolvedCidr>,
-    /// Its former names.
+    /// The pool's former names. Absent if it has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<Alias>,
-    /// The number of its claims, including those in a grace period.
+    /// The number of the pool's claims, including released claims in their grace period.
     pub claims: u64,
 }
 
-/// A claim whose network configuration changes. It keeps its block.
+/// A claim whose network configuration is altered by a change of the address plan. The claim keeps its block.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HolderChange {
-    /// Its name. Absent if it belongs to another tenant.
+    /// The claim's name. Absent if the claim belongs to another tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub claim: Option<Name>,
-    /// Its block.
+    /// The claim's block.
     pub cidr: Cidr,
-    /// Its subnet and gateway before the change.
+    /// The claim's subnet and gateway before the change.
     pub before: HolderNetwork,
-    /// Its subnet and gateway after the change.
+    /// The claim's subnet and gateway after the change.
     pub after: HolderNetwork,
-    /// Whether its routes change.
+    /// Whether the claim's routes change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub routes_change: bool,
 }
@@ -88,9 +93,9 @@ pub struct HolderChange {
 /// The subnet and gateway that a holder configures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HolderNetwork {
-    /// The on-link prefix.
+    /// The holder's subnet (on-link prefix).
     pub subnet: Cidr,
-    /// The gateway, if there is one.
+    /// The holder's gateway. Absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub gateway: Option<Address>,
@@ -102,23 +107,23 @@ pub struct RoutesChange {
     /// The pool, by its name before the change.
     #[schema(value_type = String)]
     pub pool: Name,
-    /// The routes before.
+    /// The holders' routes before the change.
     pub before: Vec<Route>,
-    /// The routes after.
+    /// The holders' routes after the change.
     pub after: Vec<Route>,
 }
 
-/// A setting of an absorbed pool that the merged pool does not have.
+/// A setting in which a pool that a merge absorbs differs from the merged pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SettingDifference {
-    /// The absorbed pool.
+    /// The name of the pool that the merge absorbs.
     #[schema(value_type = String)]
     pub pool: Name,
-    /// The field.
+    /// The name of the pool field that differs, such as `gateway`.
     pub field: String,
-    /// Its value in the absorbed pool, as JSON text; `null` if it is not set.
+    /// The field's value in the absorbed pool, as JSON text. The text is `null` if the field is not set.
     pub before: String,
-    /// Its value in the merged pool.
+    /// The field's value in the merged pool, as JSON text. The text is `null` if the field is not set.
     pub after: String,
 }
 

@@ -14,9 +14,9 @@ use crate::scalar::Cidr;
 pub struct Reconciled {
     /// The first 1,000 suspects: holders that are missing from the live list, but whose blocks are not released yet.
     pub suspects: Vec<Suspect>,
-    /// How many suspects there are.
+    /// The total number of suspects, including those that `suspects` does not list.
     pub suspects_total: u64,
-    /// The released allocations, by address.
+    /// The allocations that the reconcile released, in order of address.
     pub released: Vec<ReleasedHolding>,
     /// The entries of the live list that hold no block.
     pub missing: Vec<String>,
@@ -30,18 +30,18 @@ pub struct Reconciled {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Suspect {
-    /// The owner.
+    /// The missing owner. Absent if the suspect is a claim without an owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// The claim, if it has no owner.
+    /// The name of the missing claim. Present only if the claim has no owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = crate::inline_schemas::Name)]
     pub claim: Option<Name>,
-    /// Number of blocks that it holds in the scope.
+    /// The number of blocks that the suspect holds in the reconcile's scope.
     pub blocks: u64,
-    /// Number of calls from which it was missing.
+    /// The number of reconcile requests from which the suspect has been missing.
     pub sightings: u32,
-    /// How long it has been missing, in seconds of the replicated clock.
+    /// How long the suspect has been missing, in seconds of the replicated clock.
     pub suspect_for_seconds: u64,
 }
 
@@ -49,17 +49,17 @@ pub struct Suspect {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReleasedHolding {
-    /// The block.
+    /// The released block.
     pub cidr: Cidr,
-    /// The address space (routing domain).
+    /// The block's address space (routing domain).
     #[schema(value_type = crate::inline_schemas::Name)]
     pub space: Name,
     /// The allocation's generation.
     pub generation: u64,
-    /// The claim.
+    /// The name of the released claim.
     #[schema(value_type = crate::inline_schemas::Name)]
     pub claim: Name,
-    /// Its owner.
+    /// The released claim's owner. Absent if the claim had none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     /// The pool that the block is from.

@@ -14,29 +14,34 @@ use crate::scalar::{Cidr, Hex128, Time};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Recovery {
-    /// The cluster was restored, and no operator has ended the recovery yet.
+    /// Whether a recovery is in progress: the cluster was restored, and no operator has ended the recovery yet.
     pub active: bool,
     /// Number of pools that are closed.
     pub closed_pools: u64,
     /// The last 64 restores, oldest first.
     pub restores: Vec<Restore>,
-    /// The end of the state that was restored last. Only in reads, and absent after a restore by 0.5.0 or older.
+    /// How recent and complete the last restored state was. Present only in the response to a read, and absent if
+    /// version 0.5.0 or older made the restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail: Option<RestoredTail>,
 }
 
-/// The end of a restored state.
+/// What is known about the last moments of a restored state, which helps to judge which writes it may lack.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoredTail {
-    /// The state has every write that was acknowledged before this time. Absent if it came from one ordinary backup file.
+    /// The time before which every acknowledged write is in the restored state. Absent if the state came from a single
+    /// ordinary backup file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub complete_until: Option<Time>,
-    /// A source of the restore shows that the old cluster went on after that time.
+    /// Whether a source of the restore shows that the old cluster committed later writes, which the restored state
+    /// lacks.
     pub omits_entries: bool,
-    /// During the recovery: up to 200 of the pools that were written in the state's last minute, as `TENANT/POOL`.
+    /// Up to 200 of the pools that were written to in the last minute of the restored state, each as `TENANT/POOL`.
+    /// Listed only during the recovery.
     pub recent_pools: Vec<String>,
-    /// The number of all those pools.
+    /// The number of pools that were written to in the last minute of the restored state, including those that
+    /// `recentPools` omits.
     pub recent_pool_count: u64,
 }
 
@@ -72,26 +77,30 @@ pub struct Restore {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantRecovery {
-    /// The cluster was restored, and no operator has ended the recovery yet.
+    /// Whether a recovery is in progress: the cluster was restored, and no operator has ended the recovery yet.
     pub active: bool,
-    /// The first revision after the last restore, which identifies it. Absent if the cluster was never restored.
+    /// The first revision after the last restore. This revision identifies the restore. Absent if the cluster was never
+    /// restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_revision: Option<u64>,
-    /// The last restore. Absent before 0.6.0.
+    /// The last restore. Absent if the cluster was never restored, or if the node is older than version 0.6.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<EventRestore>,
-    /// During a recovery, the end of the restored state. It lists no recent pools, since they may be other tenants'. Absent before 0.7.0.
+    /// How recent and complete the restored state is. It lists and counts no recent pools, because those may belong to
+    /// other tenants. Present only during a recovery, and from version 0.7.0 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail: Option<RestoredTail>,
-    /// The cluster's id, which a restore changes. Absent before 0.6.0.
+    /// The cluster's ID, which changes with every restore. Absent if the node is older than version 0.6.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<Hex128>,
-    /// The hosts that have reported since the last restore, by name. The role `node` sees only its own host.
+    /// The reports that hosts have sent since the last restore, in order of host name. A caller with the role `node`
+    /// sees only its own host.
     pub hosts: Vec<HostReport>,
-    /// The hosts are being asked for their addresses, and new pods wait. Absent before state version 6.
+    /// Whether a roll call is in progress: ipamd waits for the hosts to report their addresses, and new pods get no
+    /// address meanwhile. Absent before state version 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roll_call: Option<bool>,
-    /// The hosts that have yet to answer the roll call.
+    /// The hosts that have not yet reported in the roll call. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waiting_for: Vec<String>,
 }
@@ -100,18 +109,19 @@ pub struct TenantRecovery {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostReport {
-    /// The host.
+    /// The name of the host that sent the report.
     #[schema(value_type = String)]
     pub node: Name,
-    /// When it last reported.
+    /// When the host last reported.
     pub reported_at: Time,
-    /// Number of addresses that it recovered.
+    /// The number of addresses that the host recovered.
     pub recovered: u64,
-    /// Number of addresses that it uses and could not recover.
+    /// The number of addresses that the host uses but could not recover.
     pub conflict_count: u64,
-    /// The messages about those addresses. A tenant keeps at most 1,000 for all its hosts.
+    /// The error messages about the addresses that the host could not recover. The list may be incomplete, because a
+    /// tenant keeps at most 1,000 messages for all its hosts.
     pub conflicts: Vec<String>,
-    /// What else the host knows.
+    /// Further facts about the host, such as the gateways of its pods. Absent if the host reported none.
     #[serde(default, skip_serializing_if = "HostDetails::is_empty")]
     pub details: HostDetails,
 }
@@ -120,32 +130,34 @@ pub struct HostReport {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct HostDetails {
-    /// The gateways of its pods.
+    /// The gateways that the host's running pods use.
     pub gateways: Vec<HostGateway>,
-    /// The IDs of other installations that have claims under its name.
+    /// The IDs of other installations of the CNI plugin that have claims under this host's name.
     #[schema(value_type = Vec<String>)]
     pub other_host_ids: Vec<Name>,
-    /// The CNI plugin was never installed on it before.
+    /// Whether this is the first installation of the CNI plugin on the host.
     pub first_install: bool,
 }
 
 /// A gateway that running pods use.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HostGateway {
-    /// The pool of their addresses.
+    /// The pool from which the pods have their addresses.
     #[schema(value_type = String)]
     pub pool: Name,
-    /// The subnet of their interfaces.
+    /// The subnet of the pods' interfaces.
     pub subnet: Cidr,
-    /// The gateway, or `0.0.0.0` if they have none.
+    /// The gateway's address, or `0.0.0.0` if the pods have no gateway.
     #[schema(value_type = String)]
     pub address: Address,
 }
 
 impl EventRestore {
-    /// Whether the pool is a closed pool of the state that this restore loaded, and not a newer pool.
+    /// Whether `pool` is closed and comes from the state that this restore loaded, rather than having been created
+    /// since.
     pub fn has_closed(&self, pool: &Pool) -> bool {
-        // The parts of a split pool are newer than the backup, but keep the time at which the pool was closed.
+        // Also accept a pool that was closed at the time of the restore. The parts of a split pool are newer than the
+        // backup, but keep the time at which the original pool was closed.
         pool.closed_since().is_some_and(|since| {
             since == self.restored_at || pool.status.created_at <= self.backup_at
         })
@@ -153,7 +165,7 @@ impl EventRestore {
 }
 
 impl HostDetails {
-    /// Whether it says nothing.
+    /// Whether the details have only default values, so that JSON can omit them.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -177,7 +189,7 @@ impl From<&recovery::RecoveryView> for Recovery {
 }
 
 impl HostReport {
-    /// The stored report of a host.
+    /// Builds the response for the stored report of the host `node`.
     pub fn of(node: &Name, report: &recovery::HostReport) -> Self {
         let gateways = report.details.gateways.iter().cloned();
         let gateways = gateways.map(|(pool, subnet, address)| HostGateway {

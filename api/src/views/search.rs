@@ -25,50 +25,52 @@ pub enum FoundKind {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SearchHit {
-    /// The kind of object.
+    /// Whether the object that was found is a tenant, a pool or a claim.
     pub kind: FoundKind,
-    /// Its tenant.
+    /// The tenant that owns the object. For a tenant, this is its own name.
     #[schema(value_type = String)]
     pub tenant: Name,
-    /// Its name.
+    /// The object's name.
     #[schema(value_type = String)]
     pub name: Name,
-    /// Its blocks.
+    /// The CIDRs of a pool, or the block of a claim. Empty for a tenant.
     #[serde(default)]
     pub cidrs: Vec<Cidr>,
-    /// Its address space (routing domain).
+    /// The pool's address space (routing domain). Present only for a pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub space: Option<Name>,
-    /// The pool that it is from.
+    /// The pool that the claim's block is from. Present only for a claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<PoolRef>,
-    /// Its owner.
+    /// The `owner` of the claim or pool. Absent if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub owner: Option<Owner>,
-    /// Its description.
+    /// The object's description. Absent if it has none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
-    /// Its labels.
+    /// The object's labels.
     #[serde(default)]
     pub labels: Labels,
-    /// Its annotations.
+    /// The object's annotations. Absent if it has none.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub annotations: Labels,
-    /// For a result from the history: when it stopped having these values.
+    /// When the object stopped having the values that are shown. Present only in a result from the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Time>,
-    /// For a result from the history: the `type` of that change in the change log, such as `released` or `edited`.
+    /// The change that ended the values that are shown, as its `type` in the change log, such as `released` or
+    /// `edited`. Present only in a result from the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_by: Option<String>,
-    /// For a claim from the history: the generation of its allocation.
+    /// The generation of the claim's allocation. Present only for a claim from the history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
 }
 
 impl SearchHit {
-    /// A result from the history. A block may be kept for longer than the event of its release.
+    /// Builds a search result from the history. `change` is the event that ended the found values. It can be `None`,
+    /// because a released block may be kept for longer than the event of its release.
     pub fn past(found: &Found, change: Option<&ChangeView>) -> Self {
         let claim = match found {
             Found::Claim(view) => Some(view),
@@ -93,7 +95,7 @@ impl SearchHit {
 
 impl From<&Found> for SearchHit {
     fn from(found: &Found) -> Self {
-        // The fields that all kinds have.
+        // Builds a hit with the fields that tenants, pools and claims all have.
         macro_rules! hit {
             ($kind:ident, $tenant:expr, $spec:expr) => {
                 Self {

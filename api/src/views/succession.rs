@@ -4,7 +4,7 @@ use ipam_types::view::Succession;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// A change that ends an allocation without releasing its holder.
+/// A change that replaces an allocation with a new one, while the holder continues to exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum HoldingChange {

@@ -13,24 +13,24 @@ use crate::scalar::{Time, clamp_to_json_safe_integer};
 resource! {
     /// A request to create a tenant. Repeating it with the same content returns 200.
     request TenantCreate {
-        /// Its name.
+        /// The tenant's name, unique in the cluster.
         #[schema(value_type = crate::inline_schemas::Name)]
         pub name: String,
     }
     /// A tenant.
     view Tenant {
-        /// Its name.
+        /// The tenant's name, unique in the cluster.
         #[schema(value_type = crate::inline_schemas::Name)]
         pub name: Name,
     } status TenantStatus;
 
-    /// Its labels.
+    /// The tenant's labels, by which list filters can select it.
     labels: Labels as always Labels,
-    /// Its annotations.
+    /// The tenant's annotations: key-value pairs that selectors do not test.
     annotations: Labels,
     /// A description of at most 1,024 bytes.
     description: String,
-    /// Its quota.
+    /// The limits on the tenant's pools, claims and addresses. By default there are no limits.
     quota: QuotaRequest as always Quota,
 }
 
@@ -41,16 +41,17 @@ macro_rules! quotas {
         #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
         $(#[$meta])+
         pub struct $name {
-            /// Maximum number of pools.
+            /// The maximum number of pools that the tenant may have. If absent, there is no limit.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub pools: Option<u64>,
-            /// Maximum number of claims.
+            /// The maximum number of claims that the tenant may have. If absent, there is no limit.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub claims: Option<u64>,
-            /// Maximum number of IPv4 addresses in claims.
+            /// The maximum number of IPv4 addresses in the tenant's claims. If absent, there is no limit.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub ipv4_addresses: Option<u64>,
-            /// Maximum IPv6 space in claims, in units of a /64. Each claim counts as max(1, 2^(64-length)).
+            /// The maximum IPv6 space in the tenant's claims, counted in /64 prefixes. For example, a /56 counts as
+            /// 256, and a /64 or any smaller block as 1. If absent, there is no limit.
             #[serde(default, rename = "ipv6Prefixes64", skip_serializing_if = "Option::is_none")]
             pub ipv6_prefixes_64: Option<u64>,
         }
@@ -74,13 +75,13 @@ impl PatchableField for QuotaRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TenantStatus {
-    /// Its current usage, in the units of its quota.
+    /// The tenant's current usage, in the units of its quota.
     pub usage: Usage,
-    /// The revision at which it was created or last edited.
+    /// The revision at which the tenant was created or last edited.
     pub revision: u64,
-    /// When it was created.
+    /// When the tenant was created.
     pub created_at: Time,
-    /// When it was last edited.
+    /// When the tenant was last edited.
     pub updated_at: Time,
 }
 
@@ -88,13 +89,14 @@ pub struct TenantStatus {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Usage {
-    /// Number of pools.
+    /// The number of the tenant's pools.
     pub pools: u64,
-    /// Number of claims.
+    /// The number of the tenant's claims.
     pub claims: u64,
-    /// Number of IPv4 addresses in claims.
+    /// The number of IPv4 addresses in the tenant's claims.
     pub ipv4_addresses: u64,
-    /// IPv6 space in claims, in units of a /64, capped at 2^53−1.
+    /// The IPv6 space in the tenant's claims, counted in /64 prefixes. A smaller block counts as 1. The value is capped
+    /// at 2^53−1.
     #[serde(rename = "ipv6Prefixes64")]
     pub ipv6_prefixes_64: u64,
 }

@@ -10,13 +10,14 @@ use crate::scalar::Time;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TimeCorrected {
-    /// The time of the hosts' clocks.
+    /// The current time according to the clocks of the nodes' hosts.
     pub time: Time,
-    /// By how much the cluster's time was set back; 0 if it was not ahead.
+    /// How far the cluster's time was set back, in seconds. It is 0 if the cluster's time was not ahead.
     pub step_seconds: u64,
 }
 
-/// The warning for an answer about a time at which a correction has left the dates uncertain.
+/// Returns the warning for a query about a moment whose events were redated by `correction`, so that their times are
+/// uncertain.
 pub fn redated_warning(correction: &Correction) -> String {
     let uncertainty = match correction.uncertainty_ms() {
         Some(ms) => format!("{} s", ms.div_ceil(1_000)),

@@ -13,15 +13,15 @@ use crate::scalar::Time;
 /// The media type of a stream of events.
 pub const EVENT_STREAM: &str = "text/event-stream";
 
-/// One event of a watch. Its id in the stream is `revision.ordinal`, or `revision` for a bookmark.
+/// An event of a watch. Its `id` in the stream is `revision.ordinal`, or `revision` for a bookmark.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WatchEvent {
     /// The event's revision. For a bookmark, all events up to this revision have been sent.
     pub revision: u64,
-    /// When it happened.
+    /// When the event happened.
     pub at: Time,
-    /// What happened.
+    /// The type of the event, such as `allocated` or `bookmark`.
     #[serde(rename = "type")]
     pub kind: WatchType,
     /// The object's tenant. Present in a watch across tenants.
@@ -31,7 +31,8 @@ pub struct WatchEvent {
     /// The affected object. Absent in a bookmark.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<WatchObject>,
-    /// The change of a claim that it is a part of. A rename or move consists of a release and an allocation.
+    /// The larger change of a claim that this event belongs to, if any. For example, a rename or move consists of a
+    /// release and an allocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part_of: Option<HoldingChange>,
 }
@@ -39,10 +40,12 @@ pub struct WatchEvent {
 /// The type of an event. Later versions may add types, so ignore those that you do not know.
 ///
 /// - A claim gets its block with `allocated`, or with `returned` if it gets back a block that its holder had released.
-/// - A claim ends with `released`, or with `expired` if its lease ran out. `expiring` warns of that.
+/// - A claim ends with `released`, or with `expired` if its lease ran out. `expiring` warns shortly before the lease
+///   runs out.
 /// - A claim changes with `confirmed`, `renewed`, `claimChanged` (an edit), `claimGrown` and `claimHandedOver`.
 /// - `reclaimed` means that a released block, which was kept for its holder, is free again.
-/// - The `object` of all types above is a claim. For a type that starts with `pool`, `tenant` or `class`, it is of that kind.
+/// - The `object` of all types above is a claim. For a type that starts with `pool`, `tenant` or `class`, it is of that
+///   kind.
 /// - `bookmark` has no object. `compacted` ends the stream, and its object is a problem.
 /// - `claimSuperseded` and the types of tokens and bindings never appear in a watch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -52,11 +55,11 @@ pub enum WatchType {
     Allocated,
     /// The holder confirmed that it uses its block.
     Confirmed,
-    /// A lease was renewed.
+    /// A claim's lease was renewed.
     Renewed,
-    /// A lease is about to expire.
+    /// A claim's lease is about to expire.
     Expiring,
-    /// A lease expired, and the claim's block was released.
+    /// A claim's lease expired, and its block was released.
     Expired,
     /// A claim was released.
     Released,
@@ -92,15 +95,15 @@ pub enum WatchType {
     BindingCreated,
     /// A binding was deleted.
     BindingDeleted,
-    /// A pool got other CIDRs.
+    /// A pool was resized, and has different CIDRs.
     PoolResized,
-    /// A pool was replaced with its parts. The object is its name as an alias.
+    /// A pool was split into parts. The event's object is the pool's old name, shown as an alias.
     PoolSplit,
-    /// A pool was merged into another. The object is its name as an alias.
+    /// A pool was merged into another pool. The event's object is the absorbed pool's name, shown as an alias.
     PoolMerged,
     /// A pool got another parent or space.
     PoolMoved,
-    /// A pool was renamed. The object is its old name as an alias.
+    /// A pool was renamed. The event's object is the pool's old name, shown as an alias.
     PoolRenamed,
     /// A child pool got a block of its parent.
     PoolBlockAdded,
@@ -110,7 +113,8 @@ pub enum WatchType {
     ClaimGrown,
     /// A claim got another owner, and has a new generation.
     ClaimHandedOver,
-    /// A generation was replaced by a growth or a handover. It appears only in the audit log and the event list.
+    /// A claim's allocation was replaced by a new generation, because the claim grew or was handed over. This type
+    /// appears only in the audit log and the event list.
     ClaimSuperseded,
     /// No change: all events up to the revision have been sent.
     Bookmark,
@@ -133,11 +137,11 @@ pub enum WatchObject {
     Tenant(Box<Tenant>),
     /// The class's current state.
     Class(Box<Class>),
-    /// Why a stream ends.
+    /// The problem that explains why the stream ends, in a `compacted` event.
     Problem(Box<Problem>),
     /// A pool, class or tenant that has been deleted.
     Gone {
-        /// Its name.
+        /// The name of the deleted pool, class or tenant.
         #[schema(value_type = String)]
         name: Name,
     },
@@ -189,7 +193,8 @@ impl WatchEvent {
         }
     }
 
-    /// Appends the event to `into` in stream format. If it has no id, a reconnecting client resumes after the previous event.
+    /// Appends the event to `into` as a server-sent event. If `id` is `None`, a client that reconnects resumes after
+    /// the previous event.
     pub fn write(&self, id: Option<EventId>, into: &mut Vec<u8>) {
         if let Some(id) = id {
             into.extend_from_slice(format!("id: {}\n", format_event_id(id)).as_bytes());
@@ -201,7 +206,7 @@ impl WatchEvent {
     }
 }
 
-/// The id of an event in a stream; that of a whole revision is the revision.
+/// Formats an event's ID for a stream: `REVISION.ORDINAL`, or just `REVISION` for the end of a revision.
 fn format_event_id(id: EventId) -> String {
     if id == EventId::end_of(id.revision) {
         id.revision.to_string()
@@ -211,7 +216,7 @@ fn format_event_id(id: EventId) -> String {
 }
 
 impl WatchType {
-    /// Whether an allocation that the event names begins with it.
+    /// Whether an event of this type begins the allocation that it names.
     pub fn begins_allocation(self) -> bool {
         matches!(
             self,

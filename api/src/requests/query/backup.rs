@@ -11,20 +11,20 @@ use crate::scalar::{Hex128, Time};
 pub struct BackupLog {
     /// The read's consistency options.
     pub reading: Reading,
-    /// Where the backup's log ends, if it has one.
+    /// Where the continuous backup's log ends. `None` if the request gives no position.
     pub cursor: Option<LogCursor>,
 }
 
 /// The end of a continuous backup's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogCursor {
-    /// `clusterId`.
+    /// The parameter `clusterId`: the cluster that the backup belongs to.
     pub cluster_id: Hex128,
-    /// `after`: the index of its last entry.
+    /// The parameter `after`: the log index of the backup's last entry.
     pub after: u64,
-    /// `checksum` of that entry; 0 if unknown.
+    /// The parameter `checksum`: the checksum of the backup's last entry, or 0 if it is unknown.
     pub checksum: u32,
-    /// `completeUntil`: its last synced mark.
+    /// The parameter `completeUntil`: the time up to which the backup is complete and synced to disk.
     pub complete_until: Option<Time>,
 }
 

@@ -87,9 +87,9 @@ impl PageKey for ChangeLogKey {
 pub struct EventList {
     /// The read's consistency options.
     pub reading: Reading,
-    /// `after`; before the first event by default.
+    /// The parameter `after`: the event after which the page starts. By default the page starts at the oldest event.
     pub after: EventId,
-    /// `limit`.
+    /// The parameter `limit`: the maximum number of events on the page.
     pub limit: u64,
 }
 
@@ -113,9 +113,9 @@ impl EventList {
 pub struct Lookup {
     /// The read's consistency options.
     pub reading: Reading,
-    /// `space`; `default` if none is stated.
+    /// The parameter `space`: the address space to search. Defaults to `default`.
     pub space: Name,
-    /// `at`: a revision or a time; the present where neither is stated.
+    /// The parameter `at`: the past revision or time to look up. `None` means the present.
     pub at: Option<Moment>,
 }
 

@@ -50,7 +50,7 @@ impl ClassList {
     }
 }
 
-/// The list of one tenant and that of all tenants have the same filter.
+/// Defines `parse` for a tenant's list and for the matching list of all tenants, which share one filter parser.
 macro_rules! lists {
     ($($one:ident $one_id:literal, $all:ident $all_id:literal: $filter:ident;)*) => {$(
         impl $one {
@@ -101,7 +101,7 @@ fn parse_claim_filter(parameters: &QueryParameters) -> Result<ClaimFilter, Probl
     })
 }
 
-/// The filters that claims and allocations have in common.
+/// Parses the filters that the lists of claims and of allocations have in common.
 fn parse_common_claim_filter(parameters: &QueryParameters) -> Result<ClaimFilter, Problem> {
     Ok(ClaimFilter {
         pool: parameters.parse_value("pool", parse::name)?,
@@ -119,7 +119,7 @@ fn parse_common_claim_filter(parameters: &QueryParameters) -> Result<ClaimFilter
     })
 }
 
-/// An allocation is filtered by its holder's fields.
+/// Parses the filters of an allocation list. They are the same as a claim list's, except for `class`.
 fn parse_allocation_filter(parameters: &QueryParameters) -> Result<AllocationFilter, Problem> {
     let holder = parse_common_claim_filter(parameters)?;
     Ok(AllocationFilter {
@@ -151,7 +151,7 @@ impl PageKey for AllocationKey {
     fn to_text(&self) -> String {
         match self {
             Self::Own { pool, cidr } => format!("{pool} {cidr}"),
-            // No name has this prefix.
+            // The prefix `~` distinguishes this key from an `Own` key, because no pool name starts with `~`.
             Self::Foreign { cidr, allocation } => format!("~{allocation} {cidr}"),
         }
     }

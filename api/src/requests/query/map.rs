@@ -16,7 +16,7 @@ pub struct Map {
     pub prefix_length: Option<u8>,
     /// `from`: the address to start at.
     pub from: Option<Address>,
-    /// `limit`: the maximum number of runs.
+    /// The parameter `limit`: the maximum number of runs (ranges of adjacent blocks of one kind) on the page.
     pub limit: u64,
 }
 

@@ -39,7 +39,7 @@ pub use watch::Watch;
 
 pub use crate::routes::LIMIT_MAX;
 
-/// Items on a page if no `limit` is stated.
+/// The number of items on a page if the request has no `limit`.
 pub const LIMIT_DEFAULT: u64 = 100;
 
 /// The consistency level of a read.
@@ -56,14 +56,14 @@ pub enum Consistency {
 /// The query parameters common to all reads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Reading {
-    /// `consistency`.
+    /// The parameter `consistency`: whether the read is local or linearizable.
     pub consistency: Consistency,
     /// `maxStalenessMs`: return 503 `stale` if the state may be older than this.
     pub max_staleness_ms: Option<u64>,
 }
 
 impl Reading {
-    /// A read without other parameters.
+    /// Parses the query string of a read that has only the consistency parameters.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
         Ok(QueryParameters::parse(query, &[READING])?.read_consistency())
     }
@@ -77,7 +77,7 @@ pub struct Mutation {
 }
 
 impl Mutation {
-    /// A mutation without other parameters.
+    /// Parses the query string of a write whose only parameter is `dryRun`.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
         Ok(Self {
             dry_run: QueryParameters::parse(query, &[DRY_RUN])?.flag("dryRun"),
@@ -88,14 +88,15 @@ impl Mutation {
 /// Parameters of `pool_create`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PoolCreation {
-    /// `dryRun`.
+    /// The parameter `dryRun`: whether to return the result without creating the pool.
     pub dry_run: bool,
-    /// `recovery`: the pool is in use, and the restored backup lacks it.
+    /// The parameter `recovery`: whether the request recreates a pool that is in use but missing from the restored
+    /// backup.
     pub recovery: bool,
 }
 
 impl PoolCreation {
-    /// The parameters of a query string.
+    /// Parses the query string.
     pub fn parse(query: Option<&str>) -> Result<Self, Problem> {
         let parameters = QueryParameters::parse(query, &[RECOVERY, DRY_RUN])?;
         Ok(Self {
@@ -108,9 +109,9 @@ impl PoolCreation {
 /// Parameters of `claim_release`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Release {
-    /// `dryRun`.
+    /// The parameter `dryRun`: whether to return the result without releasing the claim.
     pub dry_run: bool,
-    /// `generation`: the allocation to release.
+    /// The parameter `generation`: the allocation to release. `None` releases the claim's current allocation.
     pub generation: Option<u64>,
 }
 
@@ -130,11 +131,12 @@ impl Release {
 pub struct Free {
     /// The read's consistency options.
     pub reading: Reading,
-    /// `prefixLength`: blocks of this length; without it the maximal free blocks, largest first.
+    /// The parameter `prefixLength`: the length of the free blocks to list. `None` lists the largest possible free
+    /// blocks, largest first.
     pub prefix_length: Option<u8>,
-    /// `limit`.
+    /// The parameter `limit`: the maximum number of blocks to list.
     pub limit: u64,
-    /// `count`: only how many.
+    /// The parameter `count`: whether to only count the free blocks instead of listing them.
     pub count: bool,
 }
 
@@ -173,7 +175,7 @@ fn check_prefix_length_for_family(family: Family, length: Option<u8>) -> Result<
 pub struct InSpace {
     /// The read's consistency options.
     pub reading: Reading,
-    /// `space`; `default` if none is stated.
+    /// The parameter `space`: the allocation's address space. Defaults to `default`.
     pub space: Name,
 }
 
@@ -207,7 +209,7 @@ fn parse_space_parameter(parameters: &QueryParameters) -> Result<Name, Problem> 
 pub struct Digest {
     /// The read's consistency options.
     pub reading: Reading,
-    /// `revision`; the latest if none is stated.
+    /// The parameter `revision`: the revision whose state to hash. `None` means the latest revision.
     pub revision: Option<u64>,
 }
 
@@ -222,25 +224,26 @@ impl Digest {
     }
 }
 
-/// Parameters of a list: of `F`-filtered items that are ordered by `K`.
+/// The parameters of a paginated list. `F` is the type of its filter, and `K` is the key by which its items are
+/// ordered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct List<F, K> {
     /// The read's consistency options.
     pub reading: Reading,
-    /// At most so many items.
+    /// The maximum number of items on the page.
     pub limit: u64,
     /// The key after which the page starts, from `pageToken`.
     pub after: Option<K>,
-    /// Which items.
+    /// The filter that an item must match.
     pub filter: F,
     identity: ListIdentity,
 }
 
 /// A key that a page token carries.
 pub trait PageKey: Sized {
-    /// As text.
+    /// Encodes the key as text for a page token.
     fn to_text(&self) -> String;
-    /// From text; `None` if it is not a key.
+    /// Decodes a key from the text in a page token. Returns `None` if the text is not a valid key.
     fn from_text(text: &str) -> Option<Self>;
 }
 

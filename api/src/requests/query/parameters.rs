@@ -12,7 +12,8 @@ use crate::problem::Problem;
 use crate::routes::{self, Parameter, ParameterLocation, Values};
 use crate::selector;
 
-/// The pairs of a query string: each known, stated once and in its bounds.
+/// The names and values in a query string. Each parameter is known to the operation, occurs once, and is within its
+/// bounds.
 pub(super) struct QueryParameters(Vec<(&'static str, String)>);
 
 impl QueryParameters {
@@ -62,7 +63,7 @@ impl QueryParameters {
         Some(value)
     }
 
-    /// The value of a text that has a form of its own.
+    /// Parses a parameter's value with `parse`. Returns `None` if the parameter is absent.
     pub(super) fn parse_value<T>(
         &self,
         parameter: &str,
@@ -72,13 +73,14 @@ impl QueryParameters {
         value.map_err(|wrong| wrong.into_parameter_problem(parameter))
     }
 
-    /// A number, whose bounds in the table fit its type.
+    /// Returns a numeric parameter, or `None` if it is absent. The value was already checked against the route table's
+    /// bounds, which must fit `T`.
     pub(super) fn number<T: TryFrom<u64>>(&self, parameter: &str) -> Option<T> {
         let number: u64 = self.text(parameter)?.parse().ok()?;
         number.try_into().ok()
     }
 
-    /// One of some words, which are the names of an enum's variants.
+    /// Returns a parameter as the variant of `T` with that name, or `None` if the parameter is absent.
     pub(super) fn enum_value<'a, T: Deserialize<'a>>(&'a self, parameter: &str) -> Option<T> {
         let word: StrDeserializer<'a, Error> = self.text(parameter)?.into_deserializer();
         T::deserialize(word).ok()
@@ -93,7 +95,8 @@ impl QueryParameters {
         Ok(selector.unwrap_or_default())
     }
 
-    /// The filters that identify this list, in canonical order.
+    /// Returns the list's filter parameters as sorted `name=value` strings, which identify the list. Parameters for
+    /// paging and consistency are left out.
     pub(super) fn canonical_filters(&self) -> Vec<String> {
         let no_filters = [
             "limit",

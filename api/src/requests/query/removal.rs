@@ -10,18 +10,18 @@ use crate::problem::Problem;
 /// Parameters of `pool_delete`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PoolDelete {
-    /// `dryRun`.
+    /// The parameter `dryRun`: whether to return the result without deleting the pool.
     pub dry_run: bool,
-    /// `cascade`, with its limits.
+    /// The limits of the deletion if it has `cascade=true`, and otherwise `None`.
     pub cascade: Option<Cascade>,
 }
 
 /// The limits of a cascading deletion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cascade {
-    /// `asOfRevision`: release only blocks allocated at or before it.
+    /// The parameter `asOfRevision`: only blocks that were allocated at or before this revision are released.
     pub as_of_revision: u64,
-    /// `limit`: at most so many blocks, the first in order of address.
+    /// The parameter `limit`: the maximum number of blocks to release, lowest address first.
     pub limit: Option<u32>,
 }
 

@@ -12,14 +12,14 @@ pub type Search = List<Vec<String>, SearchKey>;
 /// The sort key of a search result.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SearchKey {
-    /// Lower ranks come first: exact matches of names and addresses.
+    /// The hit's rank. Lower ranks come first, and belong to exact matches of names and addresses.
     pub rank: u8,
-    /// Orders the hits of one rank.
+    /// The hit's position in the scan, which orders hits of the same rank.
     pub place: SearchCursor,
 }
 
 impl SearchKey {
-    /// The rank of a hit that is no exact name or address.
+    /// The rank of a hit that matches no name or address exactly.
     pub const INEXACT: u8 = u8::MAX;
 }
 
@@ -27,7 +27,7 @@ impl SearchKey {
 const SEARCH_TEXT_BYTES_MAX: usize = 256;
 
 impl Search {
-    /// Parses the query string for the objects of `tenant`, or of all where it is empty.
+    /// Parses the query string of a search in `tenant`, or in all tenants if `tenant` is empty.
     pub fn parse(query: Option<&str>, tenant: &str) -> Result<Self, Problem> {
         let parameters = QueryParameters::for_operation("object_search", query)?;
         let text = parameters.text("q").unwrap_or_default();
@@ -50,7 +50,8 @@ impl Search {
     }
 }
 
-/// A key without a rank counts as inexact, for compatibility with page tokens of the previous release.
+/// Encodes the key as `TABLE INDEX RANK`. A key without a rank counts as inexact, for compatibility with page tokens of
+/// the previous release.
 impl PageKey for SearchKey {
     fn to_text(&self) -> String {
         let SearchCursor { table, index } = self.place;

@@ -12,11 +12,12 @@ use crate::scalar::JSON_SAFE_INTEGER_MAX;
 /// Parameters of `event_watch` and `event_watch_all`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Watch {
-    /// Which events.
+    /// The filter that an event must match.
     pub filter: EventFilter,
     /// `fromRevision`: start after this revision. If absent, only new events are sent.
     pub from_revision: Option<u64>,
-    /// Equal for two watches that send identical events, so that they can share the encoding.
+    /// The watch's tenant and filters as text. Two watches with the same identity send identical events, so they can
+    /// share the encoded events.
     pub identity: String,
 }
 

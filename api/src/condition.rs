@@ -11,16 +11,16 @@ use crate::scalar::Time;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
-    /// Such as `Allocated` or `Exhausted`. Later versions may add types.
+    /// The aspect that the condition describes, such as `Allocated` or `Exhausted`. Later versions may add types.
     #[serde(rename = "type")]
     pub kind: Cow<'static, str>,
-    /// `True` or `False`.
+    /// Whether the condition applies: `True` or `False`.
     pub status: Cow<'static, str>,
-    /// A machine-readable reason.
+    /// A machine-readable reason for the condition's status, such as `AllocationSucceeded`.
     pub reason: Cow<'static, str>,
-    /// A human-readable explanation.
+    /// A human-readable explanation of the condition's status.
     pub message: String,
-    /// When the status last changed.
+    /// When the condition's status last changed.
     pub last_transition_time: Time,
 }
 

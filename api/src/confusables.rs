@@ -6,8 +6,9 @@ use std::ops::Range;
 
 use crate::proxy::hide_credentials;
 
-/// A parser's error message, preceded by the look-alike character that probably caused it. `span` is the error's
-/// byte range in `text`. The message quotes a line of the file, so the credentials of URLs are hidden.
+/// Returns a TOML parser's error message, preceded by a line about the look-alike character that probably caused the
+/// error, if there is one. `span` is the error's byte range in `text`. Credentials in URLs are hidden, because the
+/// message quotes a line of the file.
 pub fn explain(message: &str, text: &str, span: Option<Range<usize>>) -> String {
     let message = hide_credentials(message.trim_end());
     match span.and_then(|span| explain_confusable(text, &span)) {
@@ -28,7 +29,7 @@ fn explain_confusable(text: &str, span: &Range<usize>) -> Option<String> {
             (Some(open), _) if open == character => quote = None,
             _ => {}
         }
-        // A string may contain anything, unless the error is about that string.
+        // Skip look-alikes inside a quoted string, where any character is valid, unless the error's span covers them.
         if (quote.is_none() || span.contains(&(start + at)))
             && let Some((name, fix)) = describe_lookalike(character)
         {

@@ -27,9 +27,9 @@ pub struct Fields(pub(crate) &'static [FieldDescriptor]);
 /// A field, or a key of a merged field, whose value differs. An absent value is `null`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Difference<'a> {
-    /// The field.
+    /// The JSON name of the top-level field that differs.
     pub field: &'a str,
-    /// The key in that field, if the field is compared by key.
+    /// The key within `field` whose value differs, such as a label's key. `None` if the field is compared as a whole.
     pub key: Option<&'a str>,
     /// The old value.
     pub from: &'a Value,
@@ -39,7 +39,7 @@ pub struct Difference<'a> {
 
 #[derive(Debug)]
 pub(crate) struct FieldDescriptor {
-    /// The name in Rust, in snake case.
+    /// The field's name in Rust, in snake case.
     identifier: &'static str,
     merge: MergeStrategy,
     is_optional: bool,
@@ -49,15 +49,15 @@ pub(crate) struct FieldDescriptor {
 /// How a patch changes a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MergeStrategy {
-    /// It replaces the value.
+    /// The patch replaces the field's whole value.
     Replace,
-    /// It sets and removes keys of the user's choice.
+    /// The patch sets and removes individual keys of a map, such as `labels`.
     Map,
-    /// It sets and resets the fields of an object.
+    /// The patch sets and resets individual fields of an object, such as `dns`.
     Struct,
 }
 
-/// The type of a resource's field in a request.
+/// A type that a resource's field can have in a request. It declares how a merge patch changes such a field.
 pub(crate) trait PatchableField {
     const MERGE_STRATEGY: MergeStrategy = MergeStrategy::Replace;
     /// Whether an absent value differs from an empty one.
@@ -136,7 +136,8 @@ impl Fields {
         merged
     }
 
-    /// The names of the fields, without those that only the request or only the response has.
+    /// Returns the JSON names of the resource's fields, except for those that exist only in the request or only in the
+    /// response.
     pub fn names(self) -> impl Iterator<Item = String> {
         self.0.iter().map(|field| field.camel_case_name().collect())
     }
@@ -168,7 +169,7 @@ impl FieldDescriptor {
         }
     }
 
-    /// The name in JSON, in camel case.
+    /// Returns the characters of the field's JSON name, which is in camel case.
     fn camel_case_name(&self) -> impl Iterator<Item = char> {
         let words = self.identifier.split('_').enumerate();
         words.flat_map(|(index, word)| {
@@ -181,8 +182,9 @@ impl FieldDescriptor {
     }
 }
 
-/// Changes a patch of `pool` so that it leaves alone the exclusions that the server has added. A configuration does not list
-/// them, so their absence is no difference, and an empty `exclude` would free them.
+/// Adjusts a patch of `pool` so that it keeps the exclusions that the server has added for former addresses. A user's
+/// configuration does not list these exclusions, so their absence must not count as a difference, and a patch with an
+/// empty `exclude` would free their addresses.
 pub fn keep_automatic_exclusions(pool: &Value, patch: &mut Document) {
     let stated = match patch.get("exclude") {
         Some(Value::Array(stated)) => stated.as_slice(),
@@ -200,7 +202,7 @@ pub fn keep_automatic_exclusions(pool: &Value, patch: &mut Document) {
     if configured == stated {
         patch.remove("exclude");
     } else if stated.is_empty() {
-        // The server keeps them by itself only if the list is not empty.
+        // Send the automatic exclusions explicitly, because the server drops them if `exclude` is empty.
         patch.insert("exclude".to_owned(), automatic.into());
     }
 }
@@ -208,7 +210,7 @@ pub fn keep_automatic_exclusions(pool: &Value, patch: &mut Document) {
 /// Whether the server has added this entry of the pool's `exclude`, for a former gateway, network or broadcast address.
 pub fn is_automatic_exclusion(pool: &Value, exclusion: &Value) -> bool {
     let Some(former) = pool["status"]["formerAddresses"].as_array() else {
-        // Before state version 6, only the reason marks it.
+        // Before state version 6, a pool has no `formerAddresses`, so recognize an automatic exclusion by its `reason`.
         return exclusion["reason"]
             .as_str()
             .and_then(legacy::former_use_of_reason)
@@ -233,8 +235,9 @@ pub fn range_of_entry(entry: &Value) -> Option<Range> {
     address_range(entry.get("addresses").unwrap_or(entry).as_str()?)
 }
 
-/// Changes a patch that replaces all `labels` or `annotations` so that it leaves the legacy keys of that field in place.
-/// Removing one by name would remove the manager.
+/// Adjusts a patch that replaces all `labels` or `annotations` so that it does not remove the legacy `keys` from
+/// `field`. Such a key can declare the object's manager, and a patch that sets the key to `null` would remove the
+/// manager.
 pub fn keep_legacy_keys(patch: &mut Document, field: &str, keys: &[LegacyKey]) {
     if let Some(Value::Object(changes)) = patch.get_mut(field) {
         changes.retain(|key, value| !value.is_null() || keys.iter().all(|(kept, _)| kept != key));
@@ -244,7 +247,8 @@ pub fn keep_legacy_keys(patch: &mut Document, field: &str, keys: &[LegacyKey]) {
     }
 }
 
-/// The members of two objects whose values are not identical, in order of their keys.
+/// Returns the key, the old value and the new value of each member that differs between two objects, in order of the
+/// keys.
 fn differing_members<'a>(
     before: Option<&'a Document>,
     after: Option<&'a Document>,

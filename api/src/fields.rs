@@ -15,24 +15,24 @@ use utoipa::{PartialSchema, ToSchema};
 
 use crate::diff::{MergeStrategy, PatchableField};
 
-/// Node blocks: child pools that one host owns in a parent pool. If they are all full, the claim carves another one in the same
-/// write.
+/// A request to allocate from per-host blocks, which are child pools that one host owns in a parent pool. If all of the
+/// host's blocks are full, the claim creates another block in the same write.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, serde::Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct NodeBlock {
-    /// The pool from which the blocks are carved.
+    /// The pool from which the host's blocks are allocated.
     pub parent: PoolRef,
-    /// The prefix length of each block.
+    /// The prefix length of each per-host block.
     pub prefix_length: u8,
     /// Maximum number of blocks that the host may have in the pool: 1 to 64.
     #[serde(default = "default_blocks_max")]
     #[schema(default = 20, minimum = 1, maximum = 64)]
     pub blocks_max: u16,
-    /// How long the host keeps an empty block before it returns to the pool, in seconds.
+    /// How long the host keeps an empty block before the block returns to the parent pool, in seconds.
     #[serde(default = "default_keep_empty_block_seconds")]
     #[schema(default = 300)]
     pub keep_empty_seconds: u32,
-    /// The host, which owns the blocks.
+    /// The name of the host, which becomes the `owner` of the blocks.
     #[schema(value_type = crate::inline_schemas::Name)]
     pub owner: String,
 }
@@ -54,7 +54,7 @@ fn default_keep_empty_block_seconds() -> u32 {
 
 pub use ipam_types::legacy::{METADATA_ANNOTATION, SPEC_ANNOTATION};
 
-/// Maximum length of [`SPEC_ANNOTATION`] and [`METADATA_ANNOTATION`].
+/// Maximum length of the value of [`SPEC_ANNOTATION`] or [`METADATA_ANNOTATION`], in bytes.
 pub const LONG_ANNOTATION_BYTES_MAX: usize = 16 << 10;
 
 /// Labels or annotations: at most 64, with keys of 1 to 63 bytes and values of at most 255 bytes.
@@ -68,7 +68,7 @@ impl PatchableField for Labels {
 }
 
 impl Labels {
-    /// There are none.
+    /// Whether the map has no entries.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -137,14 +137,15 @@ impl<'de> Deserialize<'de> for Labels {
 pub struct PoolRef {
     /// The tenant of a shared pool. Defaults to the caller's tenant.
     pub tenant: Option<String>,
-    /// The name.
+    /// The pool's name.
     pub name: String,
 }
 
 impl PatchableField for PoolRef {}
 
 impl PoolRef {
-    /// `tenant`'s pool `name` as a reference for a caller in tenant `own`.
+    /// Returns a reference to the pool `name` of `tenant`, for a caller in the tenant `own`. The reference names the
+    /// tenant only if it differs from `own`.
     pub(crate) fn relative_to_tenant(own: &Name, tenant: &Name, name: &Name) -> Self {
         Self {
             tenant: (own != tenant).then(|| tenant.to_string()),
@@ -171,7 +172,7 @@ impl From<&command::PoolRef> for PoolRef {
     }
 }
 
-/// `name`, or `tenant/name` for another tenant's pool.
+/// Formats the reference as `name`, or as `tenant/name` for another tenant's pool.
 impl fmt::Display for PoolRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.tenant {
@@ -181,10 +182,10 @@ impl fmt::Display for PoolRef {
     }
 }
 
-/// One CIDR of a root pool: `"10.0.0.0/24"`, or `{cidr, subnet?, gateway?}`.
+/// A CIDR of a root pool. In JSON it is `"10.0.0.0/24"`, or `{cidr, subnet?, gateway?}`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PoolCidr {
-    /// The block.
+    /// The address range, such as `10.0.0.0/24`.
     pub cidr: String,
     /// The on-link prefix for this CIDR.
     pub subnet: Option<String>,
@@ -207,7 +208,7 @@ impl From<&str> for PoolCidr {
 pub struct Exclusion {
     /// The CIDR, address or range.
     pub addresses: String,
-    /// Why they are excluded.
+    /// A note on why the addresses are excluded.
     pub reason: Option<String>,
 }
 
@@ -224,11 +225,11 @@ impl From<&str> for Exclusion {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, serde::Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Alias {
-    /// The name.
+    /// The pool's former name.
     pub name: String,
-    /// The addresses of the pool that the name stands for.
+    /// The CIDRs of the pool that the former name stands for.
     pub cidrs: Vec<String>,
-    /// The other tenants that may use the name. `["*"]` means all.
+    /// The other tenants that may use the former name. `["*"]` means all tenants. Absent if no other tenant may.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shared_with: Vec<String>,
 }
@@ -261,7 +262,7 @@ impl<'de> Deserialize<'de> for Ignored {
     }
 }
 
-/// The long forms, as objects.
+/// The object forms of the types that JSON can also give as a plain string.
 mod long {
     use serde::{Deserialize, Serialize};
     use utoipa::ToSchema;
@@ -279,7 +280,7 @@ mod long {
     #[derive(Serialize, Deserialize, ToSchema)]
     #[serde(deny_unknown_fields)]
     pub(super) struct PoolCidr {
-        /// The block.
+        /// The address range, such as `10.0.0.0/24`.
         pub(super) cidr: String,
         /// The on-link prefix for this CIDR. Defaults to the pool's `subnet`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -294,13 +295,14 @@ mod long {
     pub(super) struct Exclusion {
         /// A CIDR, an address or a range `first-last`.
         pub(super) addresses: String,
-        /// Why the addresses are excluded.
+        /// An optional note on why the addresses are excluded. It has no effect on allocation.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub(super) reason: Option<String>,
     }
 }
 
-/// Serializes as a string if only the first field is set, otherwise as an object. Accepts both.
+/// Implements serde and the schema for types that are a string or an object in JSON. A value is serialized as a string
+/// if only its first field is set, and as an object otherwise. Both forms are accepted.
 macro_rules! short_or_long {
     ($($type:ident { $first:ident $(, $rest:ident)* } $expecting:literal;)*) => {$(
         impl Serialize for $type {
@@ -368,7 +370,7 @@ pub enum ClaimPurpose {
 impl PatchableField for ClaimPurpose {}
 
 impl ClaimPurpose {
-    /// The value in a response: absent for the default purpose.
+    /// Returns the `purpose` of a claim in a response: `Reservation`, or `None` for the default purpose.
     pub(crate) fn from_reservation_flag(reservation: bool) -> Option<Self> {
         reservation.then_some(Self::Reservation)
     }
@@ -377,10 +379,11 @@ impl ClaimPurpose {
 /// What a claim of a class holds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, serde::Deserialize, ToSchema)]
 pub enum ClaimTarget {
-    /// A block.
+    /// A single block, like any other claim.
     #[default]
     Block,
-    /// The class's whole pool for the claim's scope. Releasing the claim deletes the pool, and is refused while it is in use.
+    /// The class's whole pool for the claim's scope. Releasing the claim deletes the pool, and is refused while the
+    /// pool is in use.
     ScopeRange,
 }
 
@@ -390,13 +393,13 @@ impl PatchableField for ClaimTarget {}
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, serde::Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Reservations {
-    /// The number of blocks at the start: at most 1,024.
+    /// The number of reserved blocks at the start of the pool: at most 1,024. Defaults to 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leading: Option<u16>,
-    /// The number of blocks at the end: at most 1,024.
+    /// The number of reserved blocks at the end of the pool: at most 1,024. Defaults to 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trailing: Option<u16>,
-    /// The prefix length of each block. Defaults to a single address.
+    /// The prefix length of each reserved block. Defaults to a single address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit_prefix_length: Option<u8>,
 }

@@ -10,23 +10,24 @@ use crate::scalar::{JSON_SAFE_INTEGER_MAX, hex_pair};
 /// The media type of a merge patch (RFC 7396).
 pub const MERGE_PATCH: &str = "application/merge-patch+json";
 
-/// In every response: the revision of the state that it shows.
+/// The header of every response that has the revision of the state that the response shows.
 pub const IPAM_REVISION: &str = "ipam-revision";
-/// In every response: the leader's id. Absent if the node knows no leader.
+/// The header of every response that has the leader's ID. Absent if the node knows no leader.
 pub const IPAM_LEADER: &str = "ipam-leader";
-/// In responses to local reads: an upper bound on the age of the state, in milliseconds. Absent if unknown.
+/// The response header of a local read that has an upper bound on the age of the node's state, in milliseconds. Absent
+/// if the age is unknown.
 pub const IPAM_STALENESS_MS: &str = "ipam-staleness-ms";
-/// In a backup: the cluster's id.
+/// The response header of a backup that has the cluster's ID.
 pub const IPAM_CLUSTER_ID: &str = "ipam-cluster-id";
-/// In a backup: the index of the last log entry in it.
+/// The response header of a backup that has the index of the backup's last log entry.
 pub const IPAM_LOG_INDEX: &str = "ipam-log-index";
-/// In a read: answer from a state of at least this revision.
+/// The request header with which a read asks for a state of at least the given revision.
 pub const IF_MIN_REVISION: &str = "if-min-revision";
-/// In an edit or delete: only if the object has this revision.
+/// The request header that makes an edit or delete fail unless the object has the given revision.
 pub const IF_REVISION: &str = "if-revision";
-/// In a watch: the id of the event that was seen last.
+/// The request header with which a watch resumes. It has the ID of the last event that the client received.
 pub const LAST_EVENT_ID: &str = "last-event-id";
-/// In a claim without a name: the name is derived from it.
+/// The request header from which a claim without a name derives its name, so that the claim is safe to repeat.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
 /// Longest `Idempotency-Key`, in bytes.
@@ -41,10 +42,10 @@ pub fn revision(header: &str, value: &str) -> Result<u64, Problem> {
         .map_err(|wrong| wrong.into_parameter_problem(header))
 }
 
-/// The claim name that stands for an `Idempotency-Key`: `k-` and 32 hex digits of its SHA-256.
+/// Derives a claim's name from an `Idempotency-Key`: `k-` and the first 32 hex digits of the key's SHA-256.
 ///
 /// # Errors
-/// `invalid_parameter` when it is empty or too long.
+/// `invalid_parameter` if the key is empty or too long.
 pub fn name_of_idempotency_key(value: &[u8]) -> Result<Name, Problem> {
     if value.is_empty() || value.len() > IDEMPOTENCY_KEY_BYTES_MAX {
         let problem = format!("has {} bytes", value.len());
@@ -63,7 +64,7 @@ pub fn name_of_idempotency_key(value: &[u8]) -> Result<Name, Problem> {
 /// Refuses the header `Idempotency-Key` on a request that has another key or needs none.
 ///
 /// # Errors
-/// `invalid_parameter` when it is there.
+/// `invalid_parameter` if the header is present.
 pub fn refuse_idempotency_key(value: Option<&[u8]>) -> Result<(), Problem> {
     match value {
         None => Ok(()),

@@ -9,7 +9,7 @@ pub const DNS_NAME_LABEL: &str = "dns-name";
 /// The label that holds a host's MAC address.
 pub const MAC_LABEL: &str = "mac";
 
-/// RFC 1035 §2.3.4, for a name as text without its trailing dot.
+/// Maximum length of a DNS name as text without its trailing dot (RFC 1035 §2.3.4).
 const DNS_NAME_BYTES_MAX: usize = 253;
 const DNS_LABEL_BYTES_MAX: usize = 63;
 const MAC_DIGITS: usize = 12;
@@ -33,7 +33,7 @@ pub fn parse_dns_name(text: &str) -> Result<String, String> {
         _ if !name.split('.').all(is_part) => {
             "each part between dots needs 1 to 63 characters, and no hyphen at either end"
         }
-        // Otherwise an IPv4 address would pass.
+        // Refuse a numeric last part, so that an IPv4 address does not pass as a DNS name.
         Some((_, last)) if last.bytes().all(|byte| byte.is_ascii_digit()) => {
             "the last part cannot be a number"
         }
@@ -69,14 +69,15 @@ pub fn parse_mac(text: &str) -> Result<String, String> {
     }
     let padded = groups.iter().map(|group| format!("{group:0>width$}"));
     let digits = padded.collect::<Vec<_>>().concat().to_ascii_lowercase();
-    // Other systems write these two for "unknown".
+    // Refuse all zeros and all ones, which other systems write for an unknown MAC address.
     if matches!(digits.as_str(), "000000000000" | "ffffffffffff") {
         return Err("not a MAC address: no host has all zeros or all ones".to_owned());
     }
     Ok([0, 2, 4, 6, 8, 10].map(|at| &digits[at..at + 2]).join(":"))
 }
 
-/// The valid MAC addresses in a stored label, in the stored notation. The label may be in any notation, and may list several.
+/// Returns the valid MAC addresses in a label's value, each as `aa:bb:cc:dd:ee:ff`. The value may list several
+/// addresses, in any notation.
 pub fn macs_in_label(value: &str) -> Vec<String> {
     if let Ok(only) = parse_mac(value) {
         return vec![only];

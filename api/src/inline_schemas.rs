@@ -12,7 +12,8 @@ use utoipa::openapi::schema::{ObjectBuilder, Type};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
-/// The prefix of these schemas' names among the components.
+/// The prefix that marks this module's schemas among the `OpenAPI` components, so that `inline_references` can find
+/// them.
 const NAME_PREFIX: &str = "inline.";
 
 macro_rules! inline_schemas {

@@ -43,6 +43,6 @@ pub use parse::address_range;
 pub use problem::{Problem, Viewer};
 pub use reply::Reply;
 
-// Names of 0.2.0, which programs that use `ipam-client` may still have.
+// Keep the module's name from version 0.2.0, which programs that depend on `ipam-client` may still use.
 #[doc(hidden)]
 pub use network_config as handout;

@@ -12,7 +12,8 @@ use crate::diff::{MergeStrategy, PatchableField};
 use crate::parse;
 use crate::validation::{RequestValidator, ValidationResult, validate_each};
 
-/// A route that the holder adds. Omitted fields get the defaults of the holder's system.
+/// A route that the holder of a block should configure. Omitted fields get the defaults of the holder's operating
+/// system.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Route {
@@ -33,7 +34,7 @@ pub struct Route {
     /// The route metric. Among routes to the same destination, the lowest wins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u32>,
-    /// The routing table.
+    /// The ID of the routing table to which the route is added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table: Option<u32>,
     /// The route scope: 0 (universe) to 255 (nowhere).
@@ -56,7 +57,7 @@ pub struct Dns {
     /// Domains in which short names are looked up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub search: Option<Vec<String>>,
-    /// Options of `resolv.conf(5)`.
+    /// Resolver options, as in `resolv.conf(5)`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub options: Option<Vec<String>>,
 }
@@ -90,7 +91,7 @@ impl From<&network_config::Dns> for Dns {
     }
 }
 
-/// Converts a pool's routes, keeping their order; `None` if it sets none.
+/// Converts a pool's routes for a response, keeping their order. Returns `None` if the pool does not set `routes`.
 pub(crate) fn routes_for_response(network_config: &NetworkConfig) -> Option<Vec<Route>> {
     let routes = network_config.routes.as_deref()?;
     Some(routes.iter().map(Route::from).collect())
@@ -133,7 +134,7 @@ pub(crate) fn parse_dns(
     })
 }
 
-/// An empty list is not shown.
+/// Converts each item to a string. Returns `None` for an empty list, so that the response omits the field.
 fn to_strings_if_nonempty<T: ToString>(items: &[T]) -> Option<Vec<String>> {
     (!items.is_empty()).then(|| items.iter().map(T::to_string).collect())
 }

@@ -3,7 +3,8 @@
 use ipam_types::command::Manager;
 use ipam_types::name::Owner;
 
-/// The Kubernetes cluster of a claim or pool with this manager and owner, if it is for the pod CIDRs of Nodes.
+/// Returns the name of the Kubernetes cluster whose Nodes' pod CIDRs a claim or pool holds, given its manager and
+/// owner. Returns `None` if the manager is not `NodeCidrs`.
 pub fn node_cidr_cluster(manager: Option<Manager>, owner: Option<&Owner>) -> Option<&str> {
     Manager::controller(manager.filter(|it| *it == Manager::NodeCidrs), owner)
 }

@@ -225,7 +225,8 @@ fn schema_ref(schema: &str) -> Value {
     json!({ "$ref": format!("#/components/schemas/{schema}") })
 }
 
-/// Merge patch schemas. Each has the fields of the create request, all optional.
+/// The schemas of merge patches: each one's name, the name of the create request that it copies, and its description. A
+/// patch has the fields of that request, all optional.
 const MERGE_PATCH_SCHEMAS: [(&str, &str, &str); 4] = [
     (
         "ClassPatch",
@@ -249,7 +250,7 @@ const MERGE_PATCH_SCHEMAS: [(&str, &str, &str); 4] = [
     ),
 ];
 
-/// The schemas that the routes name, and all that these refer to.
+/// Returns the schemas that the routes name, and every schema that those schemas refer to, by name.
 fn component_schemas() -> BTreeMap<String, Value> {
     let mut schemas = BTreeMap::new();
     register_schema::<requests::TenantCreate>(&mut schemas, "TenantCreate");

@@ -7,13 +7,13 @@ use ipam_types::prefix::{Address, Family, InvalidPrefix, Prefix};
 use crate::problem::Problem;
 use crate::scalar::Time;
 
-/// The longest text that a message repeats, in characters.
+/// Maximum number of characters of the user's text that an error message quotes.
 const SHOWN_CHARACTERS_MAX: usize = 64;
 
 /// Why a text is refused.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ParseError {
-    /// Goes on from the field's name: `is "x"`.
+    /// What is wrong, worded to follow the field's name, such as `is "x"`.
     pub(crate) problem: String,
     pub(crate) allowed: String,
 }
@@ -26,7 +26,7 @@ impl ParseError {
         }
     }
 
-    /// The problem of a query parameter, a header or a part of the path.
+    /// Converts the error to the `invalid_parameter` problem for a query parameter, header or path segment.
     pub(crate) fn into_parameter_problem(self, parameter: &str) -> Problem {
         Problem::invalid_parameter(parameter, self.problem, self.allowed)
     }
@@ -70,7 +70,7 @@ pub fn address_range(text: &str) -> Option<Range> {
     range(text).ok()
 }
 
-/// A range, with its notation.
+/// Parses a DHCP range, and keeps the text as the user wrote it.
 pub(crate) fn dhcp_range(text: &str) -> Result<DhcpRange, ParseError> {
     Ok(DhcpRange {
         range: range(text)?,
@@ -78,7 +78,8 @@ pub(crate) fn dhcp_range(text: &str) -> Result<DhcpRange, ParseError> {
     })
 }
 
-/// A CIDR. An address alone is refused: it is more likely a forgotten length than a block of one address.
+/// Parses a CIDR. An address without a length is refused, because a forgotten length is more likely than a block of one
+/// address.
 pub(crate) fn cidr(text: &str) -> Result<Prefix, ParseError> {
     text.parse().map_err(|error| match error {
         InvalidPrefix::HostBits { canonical } => host_bits_error(text, canonical.to_string()),
@@ -91,14 +92,15 @@ pub(crate) fn cidr(text: &str) -> Result<Prefix, ParseError> {
     })
 }
 
-/// A CIDR, or an address alone, which is its own /32 or /128.
+/// Parses a CIDR, or a plain address as a /32 or /128 block.
 pub(crate) fn block(text: &str) -> Result<Prefix, ParseError> {
     if let Ok(address) = text.parse() {
         return Ok(Prefix::single(address));
     }
     text.parse().or_else(|error| match error {
         InvalidPrefix::HostBits { canonical } => {
-            // `status.address` has the address and the length of the subnet: either can be meant.
+            // Suggest both the single address and the whole block. The text may be a copy of `status.address`, which
+            // combines an address with its subnet's length, so either can be meant.
             let address = text.split('/').next().and_then(|text| text.parse().ok());
             let allowed = match address.map(Prefix::single) {
                 Some(single) => format!("{single} for the address, {canonical} for the block"),
@@ -142,7 +144,7 @@ pub(crate) fn range(text: &str) -> Result<Range, ParseError> {
     }
 }
 
-/// A time, in milliseconds since the Unix epoch.
+/// Parses an RFC 3339 time into milliseconds since the Unix epoch.
 pub(crate) fn time(text: &str) -> Result<u64, ParseError> {
     let time: Result<Time, _> = text.parse();
     time.map(|Time(ms)| ms)
@@ -161,7 +163,8 @@ pub(crate) fn whole_number(text: &str, min: u64, max: u64) -> Result<u64, ParseE
     }
 }
 
-/// The text in quotes, cut if it is long: a message does not repeat a whole body.
+/// Quotes a text for an error message. A long text is truncated, so that the message cannot repeat a whole request
+/// body.
 pub(crate) fn quote_truncated(text: &str) -> String {
     match text.char_indices().nth(SHOWN_CHARACTERS_MAX) {
         None => format!("{text:?}"),

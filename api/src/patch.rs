@@ -20,7 +20,8 @@ use crate::json::{self, JsonTree};
 use crate::parse::quote_truncated;
 use crate::problem::Problem;
 
-/// The fields that a patch sets, and the keys of those that are objects.
+/// The top-level fields that a merge patch mentions and, for fields that are objects, the keys that it mentions in
+/// them.
 #[derive(Debug, Default)]
 pub(crate) struct PatchKeys(Vec<PatchKey>);
 
@@ -32,23 +33,23 @@ struct PatchKey {
 }
 
 impl PatchKeys {
-    /// The field is stated, perhaps as `null`.
+    /// Whether the patch has the field, even with the value `null`.
     pub(crate) fn has(&self, field: &str) -> bool {
         self.keys_for_field(field).any(|key| key.subfield.is_none())
     }
 
-    /// The field is `null`.
+    /// Whether the patch sets the field to `null`.
     pub(crate) fn is_null(&self, field: &str) -> bool {
         self.keys_for_field(field)
             .any(|key| key.subfield.is_none() && key.is_null)
     }
 
-    /// The text of a field that is stated and not `null`.
+    /// Returns `text` if the patch has `field` with a value other than `null`.
     pub(crate) fn text_if_set<'a>(&self, field: &str, text: &'a str) -> Option<&'a str> {
         (self.has(field) && !self.is_null(field)).then_some(text)
     }
 
-    /// The changes whose fields are stated.
+    /// Takes pairs of a field's name and its change, and returns the changes for the fields that the patch has.
     pub(crate) fn filter_present_changes<C>(
         &self,
         changes: impl IntoIterator<Item = (&'static str, C)>,
@@ -58,7 +59,8 @@ impl PatchKeys {
         stated.map(|(_, change)| change).collect()
     }
 
-    /// The changes of those parts of a field that are stated; of all if the field is `null`.
+    /// Takes pairs of a subfield's name and its change, and returns the changes for the subfields of `field` that the
+    /// patch has. Returns all of them if the patch sets `field` to `null`.
     pub(crate) fn filter_subfield_changes<C>(
         &self,
         field: &str,
@@ -84,7 +86,8 @@ impl PatchKeys {
         }
     }
 
-    /// The changes of the stated parts of `reservations`; `None` removes them.
+    /// Returns the changes for the parts of `reservations` that the patch has. The result `None` removes the
+    /// reservations.
     pub(crate) fn reservations_changes(
         &self,
         set: Option<EndReservations>,

@@ -3,15 +3,16 @@
 //! The TLS library's own errors are obscure. These functions name the cause and the `openssl` command that fixes it. None of them
 //! quotes a key.
 
-/// The keys that TLS can use here.
+/// The error message for a private key that the TLS library refuses. It lists the supported key types.
 pub const KEY_UNSUPPORTED: &str = "the private key is damaged or of an unsupported type; supported are RSA of 2048 to 4096 bits, ECDSA P-256 and P-384, and Ed25519. Create one with `openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out tls.key`, and a new certificate for it";
 const P521_KEY_MESSAGE: &str = "the key is ECDSA P-521, which is not supported; create one with `openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-384 -out tls.key`, and a new certificate for it";
 const ENCRYPTED_KEY_MESSAGE: &str =
     "the private key is encrypted; decrypt it with `openssl pkey -in KEY -out tls.key`";
 const DER_FILE_MESSAGE: &str = "the file is DER, not PEM; convert it with `openssl pkey -inform der -in KEY -out tls.key`, or a certificate with `openssl x509 -inform der -in CERT -out tls.crt`";
-/// `openssl x509 -req` writes version 1 unless it is given extensions.
+/// The error message for an X.509 v1 certificate, which `openssl x509 -req` writes unless it is given extensions.
 pub const VERSION_1: &str = "the certificate is X.509 v1, and v3 is required; sign it again with extensions: `openssl req -x509 -in CSR -CA ca.crt -CAkey ca.key -days 365 -copy_extensions copy -addext basicConstraints=CA:FALSE -out tls.crt`";
-/// `openssl req -x509` writes a CA certificate by default.
+/// The error message for a CA certificate that is used as a server's or client's certificate. `openssl req -x509`
+/// writes a CA certificate by default.
 pub const CA_AS_LEAF: &str = "the certificate is a CA certificate (CA:TRUE), which cannot identify a server or client; create a self-signed one with `openssl req -x509 -key tls.key -subj /CN=HOST -days 365 -addext basicConstraints=critical,CA:FALSE -addext subjectAltName=DNS:HOST -out tls.crt`";
 const UNSUPPORTED_SIGNATURE_MESSAGE: &str = "the certificate or its CA uses an unsupported algorithm, such as ECDSA P-521, SHA-1, or RSA below 2048 bits; `openssl x509 -in CERT -noout -text` shows which. Issue it again with RSA, P-256, P-384 or Ed25519 keys and SHA-256";
 
@@ -26,7 +27,8 @@ pub fn normalized(file: &[u8]) -> Vec<u8> {
     if is_der(file) {
         return file.to_vec();
     }
-    // PEM is ASCII. Concatenated files have byte order marks in the middle, too.
+    // Keep only ASCII, which is all that PEM uses. This also drops the byte order marks in the middle of concatenated
+    // files.
     let ascii = file.iter().filter(|byte| (1..0x80).contains(*byte));
     let text: String = ascii.copied().map(char::from).collect();
     let text = text.replace("----------BEGIN", "-----\n-----BEGIN");
@@ -35,9 +37,10 @@ pub fn normalized(file: &[u8]) -> Vec<u8> {
     lines.flat_map(|line| line.bytes().chain(*b"\n")).collect()
 }
 
-/// Why a [`normalized`] file cannot be parsed, if its format says so.
+/// Returns an error message if a [`normalized`] file is an encrypted key or is DER instead of PEM, and otherwise
+/// `None`.
 pub fn format_problem(pem: &[u8]) -> Option<&'static str> {
-    // PKCS #8, and the traditional format of OpenSSL.
+    // Look for the marker of an encrypted key in both PKCS #8 and OpenSSL's traditional format.
     if contains_bytes(pem, b"BEGIN ENCRYPTED PRIVATE KEY")
         || contains_bytes(pem, b"Proc-Type: 4,ENCRYPTED")
     {

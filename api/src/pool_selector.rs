@@ -16,34 +16,36 @@ use crate::problem::Problem;
 use crate::selector::{self, LABEL_REQUIREMENTS_MAX};
 use crate::validation::{RequestValidator, ValidationResult, validate_each};
 
-/// Selects the pools that may serve a claim. They are tried by `priority`, then by name, skipping those that cannot serve it.
+/// Selects by their labels the pools that may serve a claim. The matching pools are tried in order of `priority`, then
+/// name, until one can serve the claim.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PoolSelector {
     /// Labels that the pool must have, with exactly these values.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub match_labels: Labels,
-    /// Further requirements, all of which must hold.
+    /// Further requirements on the pool's labels, all of which must hold.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub match_expressions: Vec<MatchExpression>,
-    /// Only pools of this family.
+    /// The address family that the pool must have. If absent, pools of both families can match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = crate::inline_schemas::Family)]
     pub family: Option<Family>,
-    /// Select among the pools that this tenant shares. Defaults to the claim's own tenant.
+    /// The tenant among whose shared pools to select. Defaults to the claim's own tenant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
 }
 
-/// One requirement on the labels of a pool.
+/// A requirement on one label of a pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MatchExpression {
-    /// The label.
+    /// The key of the label to test.
     pub key: String,
     /// The test to apply to the label.
     pub operator: MatchOperator,
-    /// The values, for `In` and `NotIn`.
+    /// The values with which the label is compared. Required for `In` and `NotIn`, and not allowed for the other
+    /// operators.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<String>,
 }
@@ -80,7 +82,8 @@ impl PoolSelector {
 }
 
 impl From<&command::PoolSelector> for PoolSelector {
-    /// An `In` requirement with a single value is shown in `matchLabels`, however it was written.
+    /// Converts a stored selector for a response. An `In` requirement with a single value is shown in `matchLabels`,
+    /// even if the client wrote it as an expression.
     fn from(selector: &command::PoolSelector) -> Self {
         let LabelSelector { requirements } = &selector.labels;
         let mut match_labels = BTreeMap::new();
@@ -122,7 +125,8 @@ impl From<&LabelRequirement> for MatchExpression {
 }
 
 impl PoolSelector {
-    /// The field `poolSelector`, in canonical order: equal selectors are equal however they were written.
+    /// Parses the field `poolSelector`. The requirements are sorted and deduplicated, so that equivalent selectors
+    /// compare equal however they were written.
     pub(crate) fn parse_selector(
         &self,
         check: &mut RequestValidator,

@@ -38,7 +38,8 @@ impl Proxy {
         self.http.is_some() || self.https.is_some()
     }
 
-    /// The exceptions that apply to the port of a URL, without their ports, which the HTTP libraries do not know.
+    /// Returns the comma-separated exceptions that apply to the port of `url`. The entries' ports are removed, because
+    /// the HTTP libraries do not support them.
     pub fn exceptions_for(&self, url: &Uri) -> String {
         let default_port = if url.scheme_str() == Some("https") {
             443
@@ -52,7 +53,8 @@ impl Proxy {
             .map(str::trim)
             .filter_map(|entry| {
                 match entry.rsplit_once(':') {
-                    // An IPv6 address has a port only after brackets.
+                    // Treat the text after the last colon as a port, unless the host is an IPv6 address without
+                    // brackets.
                     Some((host, stated)) if host.ends_with(']') || !host.contains(':') => {
                         (stated.is_empty() || stated.parse() == Ok(port)).then_some(host)
                     }
@@ -70,14 +72,15 @@ impl Proxy {
         };
         let url = |names| {
             let parsed = first(names).map(|(name, text)| {
-                // As in curl, the scheme is optional here.
+                // Add `http://` if it is missing. As in curl, an environment variable may omit the scheme.
                 let scheme = if text.contains("://") { "" } else { "http://" };
                 checked_url(&format!("{scheme}{}", text.trim()), Some(name))
             });
             parsed.transpose()
         };
         let (_, exceptions) = first(["NO_PROXY", "no_proxy"]).unwrap_or_default();
-        // The HTTP libraries know neither `*.example.com` nor spaces as separators, and their `*` covers no addresses.
+        // Rewrite the list for the HTTP libraries. They support neither `*.example.com` nor spaces as separators, and
+        // their `*` matches no IP addresses.
         let exceptions = exceptions.split([',', ' ']).map(|entry| match entry {
             "*" => "*,0.0.0.0/0,::/0",
             entry => entry.trim_start_matches('*'),
@@ -127,13 +130,15 @@ impl fmt::Display for InvalidProxy {
 
 impl std::error::Error for InvalidProxy {}
 
-/// The name of an environment variable that has a proxy, for the advice after a failed connection.
+/// Returns the name of a proxy environment variable that is set, if any, so that the error for a failed connection can
+/// mention it.
 pub fn variable_with_proxy() -> Option<&'static str> {
     let mut names = HTTPS_VARIABLES.into_iter().chain(HTTP_VARIABLES);
     names.find(|name| environment_variable(name).is_some_and(|it| !it.is_empty()))
 }
 
-/// A message in which asterisks replace the user and password of each URL. Columns stay where they are.
+/// Replaces the user and password of each URL in `message` with asterisks. Each character becomes one asterisk, so that
+/// column numbers stay correct.
 pub fn hide_credentials(message: &str) -> String {
     let mut pieces = message.split("://");
     let start = pieces.next().unwrap_or_default().to_owned();
@@ -149,7 +154,8 @@ fn checked_url(url: &str, variable: Option<&'static str>) -> Result<String, Inva
     let is_valid = url.parse::<Uri>().is_ok_and(|uri| {
         let host = uri.host().unwrap_or_default();
         let port = uri.port_u16().map(|port| format!(":{port}"));
-        // Comparing the text also refuses what the parser skips, such as a fragment or a port that is no number.
+        // Compare the URL's text with the parsed host and port, to refuse parts that the parser skips, such as a
+        // fragment or a port that is not a number.
         let rest = url.strip_prefix("http://").unwrap_or_default();
         let address = rest.split_once('@').map_or(rest, |(_, address)| address);
         let address = address.strip_suffix('/').unwrap_or(address);

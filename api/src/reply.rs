@@ -15,7 +15,7 @@ use crate::views::{
 pub struct Reply<'a> {
     /// 201 if an object was created, otherwise 200.
     pub status: u16,
-    /// The revision after it, for the header.
+    /// The revision after the write, for the `Ipam-Revision` header.
     pub revision: u64,
     /// The response body.
     pub body: Body<'a>,
@@ -37,7 +37,7 @@ pub enum Body<'a> {
     Class(Box<Class>),
     /// An allocation.
     Allocation(Box<Allocation>),
-    /// The replicated clock.
+    /// The result of advancing the log clock in a test.
     Clock(ClockAdvanced),
     /// The result of releasing an owner's blocks.
     OwnerReleased(OwnerReleased),
@@ -47,7 +47,7 @@ pub enum Body<'a> {
     Settings(Settings),
     /// The results of a batch: a [`Batch`](crate::views::Batch).
     Batch {
-        /// One for each operation, in the same order.
+        /// The result of each operation of the batch, in the request's order.
         results: Vec<OperationReply<'a>>,
     },
     /// A token, without its secret.
@@ -58,19 +58,19 @@ pub enum Body<'a> {
     HostReport(HostReport),
     /// The recovery state.
     Recovery(Recovery),
-    /// A change of the plan.
+    /// The result of a change of the address plan.
     Plan(Box<PlanChange>),
     /// An empty object.
     Done {},
 }
 
-/// The result of one batch operation, serialized as a [`BatchResult`]. A claim is converted to its view only while it is
-/// serialized: a thousand at once would take a megabyte.
+/// The result of one batch operation, serialized as a [`BatchResult`]. Each claim is converted to its view only while
+/// it is serialized, because converting a thousand claims at once would take a megabyte.
 #[derive(Debug, Clone, PartialEq)]
 pub enum OperationReply<'a> {
-    /// It was done.
+    /// The operation succeeded with this outcome.
     Done(&'a Outcome),
-    /// It was refused.
+    /// The operation was refused. The result holds its problem.
     Refused(BatchResult),
 }
 

@@ -94,14 +94,14 @@ macro_rules! resource {
         #[serde(rename_all = "camelCase")]
         $($view)* {
             $($in_view)*
-            /// Fields set by the server.
+            /// The fields that the server sets.
             pub status: $status,
         }
     };
 }
 pub(crate) use resource;
 
-/// Whether a field is empty, and so omitted.
+/// Whether a field has its default (empty) value, and is therefore omitted from the JSON.
 pub(crate) fn is_absent<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

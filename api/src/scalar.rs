@@ -40,7 +40,7 @@ pub struct Ratio(pub u32);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Hex128(pub u128);
 
-/// The text is not of that form.
+/// The error for a text that is not a valid CIDR, time or other scalar. It describes the expected form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InvalidScalar(&'static str);
 
@@ -53,7 +53,7 @@ impl fmt::Display for InvalidScalar {
 impl std::error::Error for InvalidScalar {}
 
 impl Cidr {
-    /// What is displayed.
+    /// Formats the CIDR without allocating.
     pub fn text(self) -> ScalarText {
         ScalarText::from_address_and_length(self.0.first(), self.0.length())
     }
@@ -75,11 +75,12 @@ impl FromStr for Cidr {
     }
 }
 
-/// The latest time that is written: 9999-12-30T22:00:00Z, which RFC 3339 can express with any offset.
+/// The latest time that `Time` prints; later times are clamped to it. It is 9999-12-30T22:00:00Z, which RFC 3339 can
+/// express with any offset.
 const TIME_MS_MAX: u64 = 253_402_207_200_000;
 
 impl Time {
-    /// What is displayed, always of 24 bytes.
+    /// Formats the time without allocating. The text always has 24 bytes.
     pub fn text(self) -> ScalarText {
         let time = UtcDateTime::UNIX_EPOCH + Duration::from_millis(self.0.min(TIME_MS_MAX));
         let below_100 = |number: i32| u8::try_from(number % 100).unwrap_or_default();
@@ -114,7 +115,8 @@ impl FromStr for Time {
 
     fn from_str(text: &str) -> Result<Self, InvalidScalar> {
         let wrong = InvalidScalar(EXPECTED_TIME_FORMAT);
-        // RFC 3339 lets a space stand for the T; ISO 8601 lets seconds be left out.
+        // Accept a space instead of the `T`, as RFC 3339 allows. Fall back to ISO 8601, in which the seconds are
+        // optional.
         let text = text.replacen(' ', "T", 1);
         let time = OffsetDateTime::parse(&text, &Rfc3339)
             .or_else(|_| OffsetDateTime::parse(&text, &Iso8601::PARSING))
@@ -199,7 +201,7 @@ impl FromStr for Hex128 {
     }
 }
 
-/// The longest text of any of them is that of a block of IPv6, with 43 bytes.
+/// The size of a `ScalarText`'s buffer. The longest scalar is an IPv6 CIDR, with 43 bytes.
 const SCALAR_TEXT_BYTES_MAX: usize = 48;
 
 /// A scalar formatted on the stack. A response has many CIDRs and timestamps, and writing their digits directly is several times
@@ -220,7 +222,7 @@ impl Default for ScalarText {
 }
 
 impl ScalarText {
-    /// The text.
+    /// Returns the formatted text.
     pub fn as_str(&self) -> &str {
         let text = self.bytes.get(..self.length).unwrap_or_default();
         std::str::from_utf8(text).expect("only whole strings and ASCII were pushed")
@@ -235,7 +237,7 @@ impl ScalarText {
         }
     }
 
-    /// An address with a length, which need not be one of a block.
+    /// Formats `ADDRESS/LENGTH`. Unlike in a `Cidr`, the address may have host bits set.
     pub(crate) fn from_address_and_length(address: Address, length: u8) -> Self {
         let mut text = Self::default();
         match address {

@@ -39,7 +39,8 @@ fn invalid_selector_error(text: &str) -> ParseError {
     ParseError::new(text, allowed)
 }
 
-/// Up to the first comma outside parentheses, and what comes after it.
+/// Splits a selector at the first comma outside parentheses. Returns the first requirement, and the rest if there is
+/// such a comma.
 fn split_requirement(text: &str) -> (&str, Option<&str>) {
     let mut inside = false;
     for (position, character) in text.char_indices() {

@@ -15,27 +15,29 @@ const SIGN_IN_FIELD_BYTES_MAX: usize = 8_192;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SignInOptions {
-    /// The issuers of this node that have a client ID.
+    /// The identity providers at which users can sign in: the node's JWT issuers that have a client ID. Empty if single
+    /// sign-on is not configured.
     pub providers: Vec<SignInProvider>,
 }
 
-/// What an authorization request to one provider needs.
+/// The settings that a client needs to send an authorization request to an identity provider.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SignInProvider {
-    /// The issuer of its ID tokens.
+    /// The issuer of the provider's ID tokens.
     pub issuer: String,
     /// The client ID of ipamd at the provider.
     pub client_id: String,
-    /// The scopes to request, separated by spaces.
+    /// The OAuth scopes to request, separated by spaces.
     pub scope: String,
-    /// Where to send the browser. Absent until the node has read the provider's discovery document.
+    /// The provider's URL to which to send the browser. Absent until the node has read the provider's discovery
+    /// document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authorization_endpoint: Option<String>,
     /// Whether an authorization response without the parameter `iss` must be refused (RFC 9207).
     #[serde(default)]
     pub requires_iss: bool,
-    /// Why signing in may fail.
+    /// Why signing in at this provider may fail. Absent if the node knows of no problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
 }
@@ -63,7 +65,8 @@ pub struct SignedIn {
 }
 
 impl SignInExchange {
-    /// Parses the body of a request to a site, which is a host with an optional port.
+    /// Parses the body of a sign-in request. `site` is the host, with an optional port, to which the request was sent;
+    /// `redirectUri` must be the console's URL there.
     pub fn parse(body: &[u8], site: &str) -> Result<Self, Problem> {
         let document: Self = json::decode_body(body)?;
         let mut check = RequestValidator::default();
@@ -88,7 +91,7 @@ impl SignInExchange {
     }
 }
 
-/// Whether a URL is the console's on that site. A proxy may add a path prefix.
+/// Whether `url` is the web console's URL on the host `site`. Any path prefix is accepted, because a proxy may add one.
 fn is_console_url(url: &str, site: &str) -> bool {
     let rest = url.strip_prefix("https://").or(url.strip_prefix("http://"));
     let path = rest.and_then(|rest| rest.strip_prefix(site));

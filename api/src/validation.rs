@@ -15,13 +15,13 @@ use crate::fields;
 use crate::parse::{self, ParseError, quote_truncated};
 use crate::problem::Problem;
 
-/// Maximum problems that an answer shows; a body of a megabyte can have hundreds of thousands.
+/// Maximum number of invalid fields that an error response lists. A body of a megabyte can have hundreds of thousands.
 const PROBLEMS_SHOWN_MAX: usize = 100;
 
 /// A valid value, or `ErrorReported` if a problem was recorded.
 pub(crate) type ValidationResult<T> = Result<T, ErrorReported>;
 
-/// A problem was recorded in the [`RequestValidator`].
+/// Proof that the [`RequestValidator`] has recorded a problem.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ErrorReported(());
 
@@ -41,16 +41,17 @@ impl Display for BatchOperationPath {
 /// Collects the validation errors of a request.
 #[derive(Debug, Default)]
 pub(crate) struct RequestValidator {
-    /// The parent of the fields; `None` for a whole document.
+    /// The path of the batch operation that contains the fields, which precedes their names in errors. `None` for a
+    /// whole document.
     prefix: Option<BatchOperationPath>,
-    /// The first problems.
+    /// The recorded problems, up to `PROBLEMS_SHOWN_MAX`.
     problems: Vec<FieldProblem>,
-    /// How many came after those.
+    /// The number of further problems, which did not fit into `problems`.
     omitted_count: usize,
 }
 
 impl RequestValidator {
-    /// For the fields below `prefix`.
+    /// Creates a validator for a batch operation, whose errors name their fields with `prefix`.
     pub(crate) fn with_path_prefix(prefix: BatchOperationPath) -> Self {
         Self {
             prefix: Some(prefix),
@@ -58,7 +59,7 @@ impl RequestValidator {
         }
     }
 
-    /// The value, unless a problem was recorded.
+    /// Ends the validation. Returns the value, or an `invalid_field` problem if any problem was recorded.
     pub(crate) fn finish<T>(self, value: ValidationResult<T>) -> Result<T, Problem> {
         match value {
             Ok(value) if self.problems.is_empty() => Ok(value),
@@ -96,7 +97,7 @@ impl RequestValidator {
         self.problems.len() + self.omitted_count
     }
 
-    /// Records a field's problem, and returns no value.
+    /// Records a field's problem, and returns `Err(ErrorReported)`.
     pub(crate) fn reject_field<T>(
         &mut self,
         field: &str,
@@ -117,7 +118,7 @@ impl RequestValidator {
         parse(text).or_else(|wrong| self.reject_field(field, wrong.problem, wrong.allowed))
     }
 
-    /// The same for a text that may be absent.
+    /// Parses an optional field with `parse`, and records a problem if it is invalid. An absent field gives `None`.
     pub(crate) fn parse_optional_field<T>(
         &mut self,
         field: &str,
@@ -128,7 +129,7 @@ impl RequestValidator {
             .transpose()
     }
 
-    /// The same for each text of a list, also after the first that is wrong.
+    /// Parses each text of a list field with `parse`, and records a problem for every invalid text, not only the first.
     pub(crate) fn parse_list_field<T>(
         &mut self,
         field: &str,
@@ -140,7 +141,7 @@ impl RequestValidator {
         })
     }
 
-    /// A number with bounds of its own.
+    /// Checks that an optional number is in the range `allowed`, and records a problem if it is not.
     pub(crate) fn validate_range<T: PartialOrd + Display>(
         &mut self,
         field: &str,
@@ -194,7 +195,7 @@ impl RequestValidator {
         labels: &fields::Labels,
     ) -> ValidationResult<name::Labels> {
         let before = self.problem_count();
-        // Continue, so that each label is checked too.
+        // Do not return if there are too many labels, so that the labels themselves are checked too.
         let _noted = self.validate_list_length(field, labels.0.len(), LABELS_MAX);
         for (key, value) in labels.0.iter().take(LABELS_MAX) {
             if key.is_empty() || key.len() > LABEL_KEY_BYTES_MAX {
@@ -239,7 +240,7 @@ impl RequestValidator {
     }
 }
 
-/// Checks every item, also after the first that fails.
+/// Runs `check` on every item, even after an item has failed, so that all problems are recorded.
 pub(crate) fn validate_each<T, U>(
     items: &[T],
     mut check: impl FnMut(usize, &T) -> ValidationResult<U>,

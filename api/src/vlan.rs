@@ -1,4 +1,4 @@
-//! The field `vlan` of a request, as JSON and as the text of a flag.
+//! The field `vlan` of a pool's request, as JSON and as the text of the `--vlan` flag.
 
 use std::fmt;
 use std::str::FromStr;
@@ -22,13 +22,13 @@ const ALLOWED: &str = r#"1 to 4094, "next", {"sameAs": POOL} or {"shared": ID}"#
 /// How a request names a pool's VLAN.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum VlanRequest {
-    /// This ID, if no other pool of the domain has it.
+    /// Use the given ID, which no other pool of the VLAN domain may have.
     Id(u16),
-    /// The lowest free ID of the pool's ranges.
+    /// Use the lowest free ID in the pool's VLAN ranges.
     Next,
-    /// The ID that this pool has now.
+    /// Use the ID that the named pool currently has.
     SameAs(String),
-    /// This ID, even if another pool of the domain has it.
+    /// Use the given ID, even if another pool of the VLAN domain has it.
     Shared(u16),
 }
 
@@ -47,7 +47,7 @@ impl VlanRequest {
     }
 }
 
-/// `20`, `next`, `same-as:POOL` or `shared:20`.
+/// Parses the text form of a VLAN request: `20`, `next`, `same-as:POOL` or `shared:20`.
 impl FromStr for VlanRequest {
     type Err = String;
 
@@ -114,7 +114,7 @@ impl<'de> Visitor<'de> for VlanVisitor {
         self.visit_u64(unsigned)
     }
 
-    /// A CSV cell or a Terraform attribute has the text of the flag.
+    /// Accepts a string in the syntax of the `--vlan` flag, because CSV cells and Terraform attributes use that syntax.
     fn visit_str<E: Error>(self, text: &str) -> Result<VlanRequest, E> {
         text.parse()
             .map_err(|_| E::invalid_value(Unexpected::Str(text), &self))
@@ -160,7 +160,7 @@ impl PartialSchema for VlanRequest {
 
 impl ToSchema for VlanRequest {}
 
-/// `100-199`, or one ID.
+/// Parses a range of VLAN IDs, such as `100-199`, or a single ID.
 pub(crate) fn parse_range(text: &str) -> Result<VlanRange, ParseError> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     match parse_id(first).zip(parse_id(last)) {
@@ -172,7 +172,8 @@ pub(crate) fn parse_range(text: &str) -> Result<VlanRange, ParseError> {
     }
 }
 
-/// The ID in the effective parameters. Before state version 7, a view has no other inherited one.
+/// Returns the VLAN ID in the parameter `vlan` of an effective network configuration. Before state version 7, a view
+/// has no other inherited VLAN ID.
 pub(crate) fn id_in_parameters(config: &NetworkConfig) -> Option<u16> {
     id_in_text(config.parameters.as_ref()?.get(KEY)?)
 }

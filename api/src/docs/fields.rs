@@ -5,13 +5,13 @@ use serde_json::Value;
 use super::document::{items, join, members, referenced_name, resolve, text};
 use super::markdown::{escape_html, render_inline, render_markdown};
 
-/// One field or parameter.
+/// A field or parameter, as a row of a table in the API reference.
 pub(super) struct Field<'a> {
     pub(super) name: &'a str,
     pub(super) schema: &'a Value,
     pub(super) description: &'a str,
     pub(super) is_required: bool,
-    /// Whether the field is false if it is absent, provided that it is a boolean.
+    /// Whether to show `false` as the default of a boolean field whose schema states no default.
     pub(super) is_false_if_absent: bool,
 }
 
@@ -48,7 +48,8 @@ pub(super) fn render_object_fields(
         .flat_map(|key| items(&schema[key]));
     let included = items(&schema["allOf"]).map(|part| resolve(document, part));
     for object in [schema].into_iter().chain(own).chain(included) {
-        // Only requests forbid other fields. In a patch, an absent field is unchanged.
+        // Show `false` as the default of booleans only in requests, whose schemas alone forbid additional properties.
+        // Patches are an exception, because an absent field is unchanged there.
         let is_false_if_absent =
             object["additionalProperties"] == false && !name.ends_with("Patch");
         fields.extend(
@@ -119,14 +120,14 @@ pub(super) fn render_type(schema: &Value) -> String {
     }
 }
 
-/// The forms of a union, without `null`.
+/// Returns the alternatives of a `oneOf` or `anyOf` schema, except for `null`.
 fn alternatives(schema: &Value) -> impl Iterator<Item = &Value> {
     let forms = items(&schema["oneOf"]).chain(items(&schema["anyOf"]));
     forms.filter(|form| form["type"] != "null")
 }
 
-/// The values that a schema allows, as a sentence. The limits of an integer's representation are left out, and the guide
-/// states the rule for names once.
+/// Renders the values that a schema allows as a sentence, such as "From 1 to 64." It omits a maximum that only reflects
+/// the integer's type, and the rule for names, which the guide states once.
 fn render_limits(schema: &Value) -> String {
     let words: Vec<String> = items(&schema["enum"])
         .map(|word| format!("<code>{}</code>", escape_html(text(word))))

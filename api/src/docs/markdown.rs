@@ -55,7 +55,8 @@ pub(super) fn render_inline(markdown: &str) -> String {
     html + &escape_html(rest)
 }
 
-/// Renders the code, emphasis or link with which the text starts, and returns the remaining text. `None` if it is not closed.
+/// Renders the code span, emphasis or link at the start of `markdown`, and returns its HTML and the remaining text.
+/// Returns `None` if the closing delimiter is missing.
 fn render_span(markdown: &str) -> Option<(String, &str)> {
     let enclosed = |mark: &str| markdown.strip_prefix(mark)?.split_once(mark);
     if let Some((code, rest)) = enclosed("`") {
@@ -78,12 +79,12 @@ fn render_span(markdown: &str) -> Option<(String, &str)> {
     }
 }
 
-/// The ID of a heading.
+/// Returns the HTML `id` of the heading with this title.
 pub(super) fn anchor(title: &str) -> String {
     title.to_lowercase().replace(' ', "-")
 }
 
-/// Escapes the content of an element.
+/// Escapes text for use as the content of an HTML element.
 pub(super) fn escape_html(text: &str) -> String {
     text.replace('&', "&amp;")
         .replace('<', "&lt;")

@@ -8,21 +8,21 @@ use super::document::{items, join, members, referenced_name, resolve, text};
 use super::fields::{Field, render_fields, render_object_fields, render_type};
 use super::markdown::{anchor, escape_html, render_inline};
 
-/// The places of parameters, with their headings.
+/// The places where a parameter can be (its `in` in `OpenAPI`), each with the heading of its table.
 const PARAMETER_PLACES: [(&str, &str); 3] = [
     ("path", "Path parameters"),
     ("query", "Query parameters"),
     ("header", "Headers"),
 ];
 
-/// An operation of the document.
+/// An operation of the `OpenAPI` document, with its method and path.
 struct Route<'a> {
     method: &'a str,
     path: &'a str,
     operation: &'a Value,
 }
 
-/// One section per tag, each with an index of its operations.
+/// Renders one section per `OpenAPI` tag, each with an index of its operations and then the operations themselves.
 pub(super) fn render_sections(document: &Value) -> String {
     let mut routes = BTreeMap::new();
     for (path, methods) in members(&document["paths"]) {
@@ -70,7 +70,8 @@ fn render_method_and_path(Route { method, path, .. }: &Route<'_>) -> String {
     )
 }
 
-/// `shown_types` has the response types that earlier operations have shown. Their fields start collapsed here.
+/// Renders one operation as an HTML section. `shown_types` has the response types that earlier operations have shown;
+/// the fields of such a type start collapsed.
 fn render_operation(
     document: &Value,
     route: &Route<'_>,
@@ -121,7 +122,7 @@ fn render_request_body(document: &Value, content: &Value) -> String {
     )
 }
 
-/// The responses that are no errors. They all have the same body, which is shown once.
+/// Renders an operation's successful responses. They all have the same body, so the body is shown once.
 fn render_responses(
     document: &Value,
     operation: &Value,

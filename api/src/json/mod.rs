@@ -22,14 +22,14 @@ pub(crate) fn decode_body<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, P
     deserialize_tree(parse_tree(body)?)
 }
 
-/// Reads a document that was parsed.
+/// Deserializes a request from a parsed JSON tree.
 pub(crate) fn deserialize_tree<'a, T: Deserialize<'a>>(
     document: JsonTree<'a>,
 ) -> Result<T, Problem> {
     T::deserialize(document).map_err(|field_error| Problem::invalid_fields(&[field_error.into()]))
 }
 
-/// Reads the part of a document at `prefix`.
+/// Deserializes the part of a batch request that is at the path `prefix`. Errors name their fields with that prefix.
 pub(crate) fn deserialize_subtree<'a, T: Deserialize<'a>>(
     part: JsonTree<'a>,
     prefix: BatchOperationPath,
@@ -38,9 +38,9 @@ pub(crate) fn deserialize_subtree<'a, T: Deserialize<'a>>(
         .map_err(|field_error| Problem::invalid_fields(&[field_error.into_problem_under(prefix)]))
 }
 
-/// The bytes of a body as a tree.
+/// Parses the bytes of a request body into a JSON tree.
 pub(crate) fn parse_tree(body: &[u8]) -> Result<JsonTree<'_>, Problem> {
-    // RFC 8259 §8.1: a parser may ignore a byte order mark.
+    // Skip a byte order mark, as RFC 8259 §8.1 allows.
     let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
     let text = match std::str::from_utf8(body) {
         Ok(text) => text,

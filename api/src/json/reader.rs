@@ -16,13 +16,13 @@ use crate::parse::quote_truncated;
 use crate::scalar::JSON_SAFE_INTEGER_MAX;
 use crate::validation::BatchOperationPath;
 
-/// Every `u8` in a request is a prefix length, so this is its maximum.
+/// The maximum of every `u8` in a request, because each of them is a prefix length.
 const PREFIX_LENGTH_MAX: u8 = 128;
 
-/// The error of one field.
+/// An error in deserializing one field of a request.
 #[derive(Debug)]
 pub(crate) struct FieldError {
-    /// From the innermost step outwards, since it is built on the way up.
+    /// The path of the field, with the innermost segment first, because segments are added as the error propagates.
     path: Vec<PathSegment>,
     problem: String,
     allowed: String,
@@ -43,7 +43,7 @@ impl FieldError {
         }
     }
 
-    /// The error of the part of a document at `prefix`.
+    /// Converts the error to a `FieldProblem` whose field path starts with `prefix`.
     pub(super) fn into_problem_under(self, prefix: BatchOperationPath) -> FieldProblem {
         let prefix = PathSegment::Key(prefix.to_string());
         self.with_parent_segment(prefix).into()
@@ -200,7 +200,7 @@ macro_rules! whole_numbers {
 fn as_whole_number(number: &Number) -> Option<u64> {
     number.as_u64().or_else(|| {
         let number = number.as_f64()?;
-        // Up to this value, a float is exact.
+        // Accept a float only up to 2^53 - 1, because a larger float may have been rounded.
         let is_whole = number.fract() == 0.0 && (0.0..=9_007_199_254_740_991.0).contains(&number);
         is_whole.then(|| format!("{number:.0}").parse().ok())?
     })
@@ -285,7 +285,7 @@ impl<'de> Deserializer<'de> for JsonTree<'de> {
         self.without_nulls(fields).deserialize_map(visitor)
     }
 
-    /// The API's enums are plain strings.
+    /// Deserializes an enum from a string, because all enums of the API are plain strings.
     fn deserialize_enum<V: Visitor<'de>>(
         self,
         _name: &'static str,
@@ -352,7 +352,7 @@ impl<'de> de::SeqAccess<'de> for JsonArrayAccess<'de> {
 
 struct JsonObjectAccess<'de> {
     pairs: std::vec::IntoIter<(Cow<'de, str>, JsonTree<'de>)>,
-    /// The next value, with its key for error paths.
+    /// The entry whose key was read last and whose value is read next. The key is kept for the path in an error.
     value: Option<(Cow<'de, str>, JsonTree<'de>)>,
 }
 

@@ -21,7 +21,7 @@ pub(crate) enum JsonTree<'a> {
 }
 
 impl JsonTree<'_> {
-    /// Its description for messages: "is …".
+    /// Describes the value for an error message, such as "is an array" or "is the number 5".
     pub(super) fn describe_for_error(&self) -> String {
         match self {
             Self::Null => "is null".to_owned(),
@@ -40,7 +40,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for JsonTree<'a> {
     }
 }
 
-/// A key as serde reads it.
+/// The key of a JSON object, wrapped so that serde borrows it from the input where possible.
 #[derive(Deserialize)]
 #[serde(transparent)]
 struct JsonObjectKey<'a>(#[serde(borrow)] Cow<'a, str>);

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-/// Formats of texts that generators know.
+/// The `format` values of strings that all client generators support.
 const KNOWN_STRING_FORMATS: &[&str] = &["date-time"];
 
 /// The schemas that appear in both responses and requests.
@@ -31,7 +31,7 @@ const REQUEST_AND_RESPONSE_SCHEMAS: &[&str] = &[
 
 /// The largest integer that every JSON parser represents exactly.
 pub(super) const JSON_SAFE_INTEGER_MAX: u64 = (1 << 53) - 1;
-/// The length of a single IPv6 address.
+/// The largest prefix length, which is that of a single IPv6 address.
 const PREFIX_LENGTH_MAX: u8 = 128;
 
 /// Converts the schemas derived from the Rust types to those that client generators need.
@@ -43,7 +43,8 @@ pub(super) fn adapt_schemas_for_generators(schemas: &mut BTreeMap<String, Value>
         remove_unknown_string_formats(schema);
         set_integer_bounds(schema);
         add_enum_varnames(name, schema);
-        // Only a resource's `status` object is read-only; that of a condition or problem is an ordinary field.
+        // Mark `status` as read-only, but only in a resource, which has a `name`. In a condition or problem, `status`
+        // is an ordinary field.
         let is_object = schema.pointer("/properties/name").is_some();
         let status = schema.pointer_mut("/properties/status");
         if let Some(status) = status.filter(|_| is_object).and_then(Value::as_object_mut) {
@@ -61,7 +62,7 @@ pub(super) fn adapt_schemas_for_generators(schemas: &mut BTreeMap<String, Value>
         .get_mut("WatchObject")
         .map(|schema| schema["oneOf"].take())
     {
-        // More than one may fit, since each may have more fields.
+        // Use `anyOf` instead of `oneOf`: each branch allows additional fields, so an object may fit several.
         schemas.insert(
             "WatchObject".to_owned(),
             json!({ "description": "The affected object. The event's `type` determines its kind.", "anyOf": branches }),
@@ -75,7 +76,8 @@ pub(super) fn adapt_schemas_for_generators(schemas: &mut BTreeMap<String, Value>
     }
 }
 
-/// Allows additional properties unless the schema forbids them, or always with `anyway`.
+/// Sets `additionalProperties: true` on every object schema in `value` that does not set the keyword. With `anyway`, it
+/// also overrides an existing value.
 fn allow_extra_fields(value: &mut Value, anyway: bool) {
     match value {
         Value::Object(members) => {
@@ -200,7 +202,8 @@ fn add_enum_varnames(name: &str, schema: &mut Value) {
     schema["x-enum-varnames"] = json!(names);
 }
 
-/// One schema that has the fields of both, and requires what both do.
+/// Replaces the schema `name` with one object schema that has the fields of both `parts`, and requires only the fields
+/// that both require.
 fn merge_schemas(schemas: &mut BTreeMap<String, Value>, name: &str, parts: [&str; 2]) {
     let parts = parts.map(|part| schemas.get(part).cloned().unwrap_or_default());
     let mut properties = Map::new();

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use crate::problem::{CATALOGUE, Code};
 use crate::routes::{Needs, Operation, operations};
 
-/// The tags of the route table, with the ones that most clients need first.
+/// The sections of the API reference: each tag of the route table with its description. The sections that most clients
+/// need come first.
 #[rustfmt::skip]
 const SECTIONS: [(&str, &str); 13] = [
     ("Claims", "A claim is a named request for a block, which is a single address or a subnet. The claim holds its block until it is released or its lease ends."),
@@ -32,7 +33,8 @@ const ROUTING_ERRORS: [Code; 3] = [
     Code::HeadersTooLarge,
 ];
 
-/// The document's tags. Each lists its operations, because the document's paths are in alphabetical order.
+/// Returns the `OpenAPI` document's tags. Each tag lists its operations in the order of the route table, because the
+/// document's paths are in alphabetical order.
 pub(super) fn tags() -> Vec<Value> {
     let tag = |(name, description): (&str, &str)| {
         let own = operations().filter(|operation| operation.tag == name);

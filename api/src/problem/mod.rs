@@ -39,7 +39,7 @@ pub enum Viewer<'a> {
 }
 
 impl Viewer<'_> {
-    /// The viewer may see names and labels of that tenant's objects.
+    /// Whether the viewer may see the names and labels of `tenant`'s objects.
     pub fn sees(self, tenant: &Name) -> bool {
         match self {
             Self::Admin => true,
@@ -48,22 +48,22 @@ impl Viewer<'_> {
     }
 }
 
-/// Why a request failed.
+/// The body of an error response (RFC 9457), which says why a request failed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Problem {
-    /// `urn:ipamd:problem:<code>`.
+    /// The URI that identifies the kind of problem: `urn:ipamd:problem:` followed by the `code`.
     #[serde(rename = "type")]
     #[schema(example = "urn:ipamd:problem:pool_exhausted")]
     pub type_uri: Box<str>,
     /// The kind of problem in a few words, the same for every occurrence.
     pub title: String,
-    /// The HTTP status.
+    /// The HTTP status code of the response.
     pub status: u16,
-    /// A human-readable explanation of this occurrence.
+    /// A human-readable explanation of why this request failed.
     pub detail: String,
-    /// The machine-readable error code.
+    /// The machine-readable error code, such as `pool_exhausted`. Clients should identify an error by this field.
     pub code: String,
-    /// The same request may succeed later.
+    /// Whether the same request may succeed if you repeat it later.
     pub retryable: bool,
     /// The revision of the state against which the request was evaluated. Absent only if the node has no state yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -75,7 +75,7 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// A problem of that code.
+    /// Creates a problem with the status, title and `retryable` that the catalogue has for `code`.
     pub fn new(code: Code, detail: impl Into<String>) -> Self {
         let entry = code.entry();
         Self {
@@ -107,17 +107,17 @@ impl Problem {
         self
     }
 
-    /// The code, if this build's catalogue has it.
+    /// Returns the problem's `code` as a `Code`, or `None` if this binary does not know the code.
     pub fn known_code(&self) -> Option<Code> {
         Code::of_name(&self.code)
     }
 
-    /// The value for `Retry-After`; `None` if the same request would fail again.
+    /// Returns the value for `Retry-After`, in seconds. Only a 429 or 503 has one.
     pub fn retry_after_seconds(&self) -> Option<u32> {
         matches!(self.status, 429 | 503).then_some(1)
     }
 
-    /// The fields that are wrong, for `invalid_field`.
+    /// Returns the invalid fields that an `invalid_field` problem lists, or an empty list for other problems.
     pub fn fields(&self) -> Vec<FieldProblem> {
         self.facts
             .get("fields")
@@ -125,7 +125,7 @@ impl Problem {
             .unwrap_or_default()
     }
 
-    /// The body is not valid JSON. `reason` includes line and column if they are known.
+    /// The problem for a body that is not valid JSON. `reason` includes the line and column if they are known.
     pub fn invalid_json(reason: impl fmt::Display) -> Self {
         Self::new(
             Code::InvalidJson,
@@ -133,7 +133,7 @@ impl Problem {
         )
     }
 
-    /// An invalid query parameter, header or path segment, with the allowed values.
+    /// The problem for an invalid query parameter, header or path segment. It lists the allowed values.
     pub fn invalid_parameter(
         parameter: &str,
         problem: impl fmt::Display,
@@ -147,12 +147,13 @@ impl Problem {
         .with("allowed", allowed.to_string())
     }
 
-    /// One or more invalid fields.
+    /// The `invalid_field` problem for one or more invalid fields of a request body.
     pub fn invalid_fields(fields: &[FieldProblem]) -> Self {
         Self::invalid_fields_with_total(fields, fields.len())
     }
 
-    /// Lists the first invalid fields and counts the rest.
+    /// The `invalid_field` problem for `total` invalid fields, of which `fields` has the first. The others are only
+    /// counted.
     pub(crate) fn invalid_fields_with_total(fields: &[FieldProblem], total: usize) -> Self {
         let sentences: Vec<String> = fields.iter().take(3).map(format_field_problem).collect();
         let more = match total.saturating_sub(sentences.len()) {
@@ -167,12 +168,12 @@ impl Problem {
         problem
     }
 
-    /// The caller is not authenticated; the argument becomes the `detail`.
+    /// The problem for a caller who is not authenticated. `reason` becomes the `detail`.
     pub fn unauthenticated(reason: impl Into<String>) -> Self {
         Self::new(Code::Unauthenticated, reason)
     }
 
-    /// The caller lacks a role, in a tenant or in all.
+    /// The problem for a caller who lacks the access role `role` in `tenant` or, if that is `None`, in all tenants.
     pub fn forbidden(role: Role, tenant: Option<&Name>) -> Self {
         let scope = tenant.map_or_else(
             || "all tenants".to_owned(),
@@ -192,12 +193,12 @@ impl Problem {
         .with("tenant", tenant.map(Name::as_str))
     }
 
-    /// The path does not exist.
+    /// The problem for a URL path that does not exist.
     pub fn not_found(path: &str) -> Self {
         Self::new(Code::NotFound, format!("There is nothing at {path}.")).with("path", path)
     }
 
-    /// The path does not support the method; `allowed` lists those that it supports.
+    /// The problem for an HTTP method that the path does not support. `allowed` lists the supported methods.
     pub fn method_not_allowed(method: &str, allowed: &[&str]) -> Self {
         Self::new(
             Code::MethodNotAllowed,
@@ -206,7 +207,7 @@ impl Problem {
         .with("allowed", allowed)
     }
 
-    /// The block is not allocated, or the caller may not see the allocation.
+    /// The problem for a block that is not allocated, or whose allocation the caller may not see.
     pub fn allocation_not_found(block: impl fmt::Display, space: &Name) -> Self {
         Self::new(
             Code::AllocationNotFound,
@@ -216,7 +217,7 @@ impl Problem {
         .with("space", space.as_str())
     }
 
-    /// The revision is older than the retained history.
+    /// The problem for a revision that is older than the retained history.
     pub fn compacted(asked: u64, oldest_revision: u64) -> Self {
         let moment = format_args!("revision {asked}");
         Self::past_compacted(moment, oldest_revision).with("asked", asked)
@@ -230,7 +231,7 @@ impl Problem {
         Self::new(Code::Compacted, detail).with("oldestRevision", oldest_revision)
     }
 
-    /// The body, or the command made of it, is larger than the limit.
+    /// The problem for a request whose body, or the command built from it, is larger than `limit_bytes`.
     pub fn too_large(limit_bytes: u64) -> Self {
         Self::new(
             Code::TooLarge,
@@ -239,7 +240,7 @@ impl Problem {
         .with("limitBytes", limit_bytes)
     }
 
-    /// The `Content-Type` is not JSON; `accepted` lists the supported media types.
+    /// The problem for a `Content-Type` that is missing or not JSON. `accepted` lists the supported media types.
     pub fn unsupported_media_type(given: Option<&str>, accepted: &[&str]) -> Self {
         let detail = match given {
             Some(given) => format!("The content type {given:?} is not application/json in UTF-8."),
@@ -248,7 +249,7 @@ impl Problem {
         Self::new(Code::UnsupportedMediaType, detail).with("accepted", accepted)
     }
 
-    /// The body has a `Content-Encoding`.
+    /// The problem for a body with a `Content-Encoding`, which the API does not support.
     pub fn unsupported_content_encoding(given: &str) -> Self {
         Self::new(
             Code::UnsupportedMediaType,
@@ -256,7 +257,8 @@ impl Problem {
         )
     }
 
-    /// The node's state is older than the caller allows; `staleness_ms` is its age, if known.
+    /// The problem for a read from a node whose state is older than the caller allows. `staleness_ms` is the state's
+    /// age, if known.
     pub fn stale(staleness_ms: Option<u64>) -> Self {
         let detail = match staleness_ms {
             Some(ms) => {
@@ -270,12 +272,13 @@ impl Problem {
         Self::new(Code::Stale, detail).with("stalenessMs", staleness_ms)
     }
 
-    /// A state version is not active, or cannot be activated; the argument becomes the `detail`.
+    /// The problem for a state version that is not active, or cannot be activated. `reason` becomes the `detail`.
     pub fn version_refused(reason: impl Into<String>) -> Self {
         Self::new(Code::VersionRefused, reason)
     }
 
-    /// The node did not reach the revision that the caller has seen before the deadline.
+    /// The problem for a node that is still at `revision` at the request's deadline, although the caller required at
+    /// least the revision `asked`.
     pub fn min_revision_not_reached(asked: u64, revision: u64) -> Self {
         Self::new(
             Code::Stale,
@@ -285,7 +288,8 @@ impl Problem {
         .at_revision(revision)
     }
 
-    /// `outcome_unknown` for a request that is unsafe to retry, because the retry could end a newer object.
+    /// The `outcome_unknown` problem for a request that is unsafe to retry, because the retry could delete or release a
+    /// newer object.
     pub fn outcome_unknown_once() -> Self {
         let mut problem = Self::new(
             Code::OutcomeUnknown,
@@ -295,7 +299,8 @@ impl Problem {
         problem
     }
 
-    /// `outcome_unknown` for a claim whose name the server generated.
+    /// The `outcome_unknown` problem for a claim whose name the server generated. It includes that name, with which a
+    /// retry is safe.
     pub fn outcome_unknown_of(claim: &Name) -> Self {
         let mut problem = Self::new(
             Code::OutcomeUnknown,
@@ -307,7 +312,8 @@ impl Problem {
         problem.with("claim", claim.as_str())
     }
 
-    /// Adds which blocks of a full pool will become free, and when.
+    /// Adds to a full pool's problem how many released blocks the pool still keeps, and when the next block becomes
+    /// free.
     #[must_use]
     pub fn with_coming_free(mut self, coming: ComingFree) -> Self {
         let kept = match coming.kept {
@@ -334,7 +340,8 @@ impl Problem {
         self
     }
 
-    /// Adds how to open a closed pool that is not from a restored state.
+    /// Adds advice on how to open a closed pool. Use it only for a pool that was not restored from a backup, because a
+    /// restored pool may lack addresses that are in use.
     #[must_use]
     pub fn with_advice_for_new_pool(mut self, tenant: &Name, pool: &Name) -> Self {
         let advice = format!(
@@ -366,7 +373,7 @@ impl Problem {
         self
     }
 
-    /// No member of that id.
+    /// The problem for an ID that no cluster member has.
     pub fn member_not_found(id: u64) -> Self {
         Self::new(
             Code::MemberNotFound,
@@ -375,7 +382,7 @@ impl Problem {
         .with("id", id)
     }
 
-    /// A member of that id exists, at that address.
+    /// The problem for adding a member whose ID is taken. `address` is that of the existing member.
     pub fn member_exists(id: u64, address: &str) -> Self {
         Self::new(
             Code::MemberExists,
@@ -385,7 +392,7 @@ impl Problem {
         .with("address", address)
     }
 
-    /// A membership change was refused; the argument becomes the `detail`.
+    /// The problem for a refused membership change. `reason` becomes the `detail`.
     pub fn membership_refused(reason: impl Into<String>) -> Self {
         Self::new(Code::MembershipRefused, reason)
     }
@@ -404,27 +411,29 @@ macro_rules! constant_problems {
 }
 
 constant_problems! {
-    /// The node was started without `--test-clock`.
+    /// The problem for advancing the clock on a node that was started without `--test-clock`.
     test_clock_off TestClockOff "This node was started without --test-clock.";
-    /// The operation was not at fault, but its atomic batch was refused.
+    /// The problem for a valid operation that was not applied because another operation of its atomic batch was
+    /// refused.
     not_applied NotApplied "Another operation of the atomic batch was refused, so nothing was applied.";
-    /// The node has reached its limit of watches.
+    /// The problem for a new watch on a node that has reached its limit of watches.
     too_many_watches TooBusy "This node has reached its limit of watches. Try again later, or try another node.";
-    /// The rest of the request did not come in time.
+    /// The problem for a request that did not arrive completely in time.
     request_timeout RequestTimeout "The rest of the request did not arrive in time.";
-    /// The node is overloaded, or a share or rate limit is exceeded.
+    /// The problem for an overloaded node, or for a tenant or token that exceeds its limit of concurrent requests or
+    /// its rate limit.
     too_busy TooBusy "This node is overloaded, or your tenant or token has reached its limit. Try again later, or try another node.";
-    /// A server fault. The cause appears only in the log.
+    /// The problem for a fault in the server. The cause appears only in the node's log.
     internal_error InternalError "An internal error occurred. The node's log has the cause.";
-    /// No leader before the deadline; nothing was proposed.
+    /// The problem for a node that found no leader before the deadline, and so proposed nothing.
     no_leader NoLeader "This node found no leader with a majority. Nothing was changed.";
-    /// The node's state is damaged and must not be served.
+    /// The problem for a node whose state is damaged and must not be served.
     state_damaged Stale "This node's state is damaged, so it serves no requests. Try another node.";
-    /// The node could not write a backup to its disk.
+    /// The problem for a node that could not read or encode a backup.
     backup_failed BackupFailed "This node could not read or encode the backup. Its log has the cause; try another node.";
-    /// The node is stopping; nothing was done.
+    /// The problem for a request that a node refused, without running it, because the node is stopping.
     stopping Stopping "This node is stopping and accepts no new requests. Try another node.";
-    /// The write was proposed and its outcome was not known before the deadline.
+    /// The problem for a write that was proposed, but whose outcome was not known before the deadline.
     outcome_unknown OutcomeUnknown "The outcome was not known before the deadline: the write may still be applied. Send the same request with the same name.";
 }
 
@@ -434,7 +443,8 @@ fn format_field_problem(field: &FieldProblem) -> String {
     format!("{told}; allowed: {}.", field.allowed)
 }
 
-/// Joins a field name and its problem. Most problems continue the name ("is missing"); a full clause follows a colon.
+/// Joins a field's name and its problem into a message. Most problems continue the name, as in "cidr is missing". A
+/// problem that is a full clause gets a colon before it.
 pub fn field_message(field: &str, problem: &str) -> String {
     let clauses = ["it ", "its ", "the ", "their ", "no ", "none "];
     if clauses.iter().any(|clause| problem.starts_with(clause)) {

@@ -6,7 +6,8 @@ use ipam_types::view::{AllocationView, Phase};
 use crate::plural::counted;
 use crate::scalar::Time;
 
-/// `claims` also counts the blocks in their grace period, and `holders` has only the pool's first holders.
+/// Builds the `detail` that says what prevents a pool's deletion. The count `claims` includes blocks in their grace
+/// period, and `holders` has only the pool's first holders.
 pub(super) fn pool_in_use_detail(
     pool: &Name,
     claims: u64,

@@ -36,7 +36,7 @@ impl Problem {
         }
     }
 
-    /// An allocation is not deleted by itself: delete the claim or the pool that holds it.
+    /// The problem for an attempt to delete an allocation directly. It names the claim or pool to delete instead.
     pub fn delete_the_claim(held: &views::Allocation) -> Self {
         let reserved = held.purpose == Purpose::Reservation;
         let remedy = match held.holder_name() {
@@ -59,8 +59,8 @@ impl Problem {
         .with("allowed", ["GET", "HEAD"].as_slice())
     }
 
-    /// An atomic batch that was refused at `revision`. It takes the status, code and fields of the first refused operation;
-    /// `results` has a problem for each operation, in order.
+    /// The problem for an atomic batch that was refused at `revision`. It has the status, code and fields of the first
+    /// refused operation, and its `results` has a problem for each operation, in order.
     pub fn batch_refused(failed_index: u32, problems: Vec<Self>, revision: u64) -> Self {
         let offender = usize::try_from(failed_index).ok();
         let offender = offender.and_then(|index| problems.get(index)).cloned();
@@ -145,7 +145,7 @@ fn rejection_to_problem(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
         }
         Rejection::GenerationStale { given, current } => {
             let detail = match current {
-                // Generations only grow.
+                // Generations only grow, so a generation above the current one has never existed.
                 Some(current) if given > current => format!(
                     "The allocation has generation {current}; there was none with generation {given}."
                 ),
@@ -318,7 +318,8 @@ fn rejection_to_problem(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
             problem!(TooMany, "There would be {count} {what}; at most {limit} are allowed.";
                 "what": what, "count": count, "limit": limit)
         }
-        // Batches cannot be nested.
+        // `from_rejection` handles a refused batch itself, and batches cannot be nested, so `BatchRefused` is not
+        // expected here.
         Rejection::BatchRefused { .. } | Rejection::NotApplied => Problem::not_applied(),
         Rejection::Class(refusal) => class_rejection_problem(refusal),
         Rejection::NotTogether(clash) => batch_conflict_problem(clash),
@@ -381,7 +382,8 @@ fn pool_is_alias_problem(alias: &Name, pools: &[Name], is_new_name: bool) -> Pro
         [] => "no pool".to_owned(),
     };
     if is_new_name {
-        // Released clients know this code, and then read the pool.
+        // Answer `already_exists` instead of `pool_is_alias`, because clients of earlier versions know that code, and
+        // react by reading the pool.
         return problem!(AlreadyExists, "The name {alias} is an alias of {of}. Once no host uses it, `ipamctl pool unalias {alias}` frees it.";
             "kind": "pool", "name": alias, "field": "name");
     }

@@ -21,17 +21,18 @@ pub const LIMIT_MAX: u64 = 1_000;
 /// One operation of the API.
 #[derive(Debug, Clone, Copy)]
 pub struct Operation {
-    /// `noun_verb`.
+    /// The operation's unique ID, of the form `noun_verb`, such as `claim_create`.
     pub id: &'static str,
-    /// The method.
+    /// The operation's HTTP method.
     pub method: Method,
     /// The path, with its variable parts in braces.
     pub path: &'static str,
-    /// The heading under which the docs list it.
+    /// The heading under which the API reference lists the operation.
     pub tag: &'static str,
-    /// The authorization it requires: in the tenant if the path has `{tenant}`, otherwise in all tenants.
+    /// The authorization that the operation requires. It applies in the path's `{tenant}` or, if the path has none, in
+    /// all tenants.
     pub needs: Needs,
-    /// What it does, in a line.
+    /// A one-line description of the operation, for the API reference.
     pub summary: &'static str,
     /// Query parameters and headers. Path parameters are derived from the path.
     pub parameters: &'static [&'static [Parameter]],
@@ -57,18 +58,18 @@ pub enum Needs {
 /// An HTTP method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Method {
-    /// Reads.
+    /// `GET`, which reads objects.
     Get,
-    /// Creates an object or runs an action.
+    /// `POST`, which creates an object or runs an action.
     Post,
-    /// Edits.
+    /// `PATCH`, which edits an object.
     Patch,
-    /// Removes.
+    /// `DELETE`, which deletes or releases an object.
     Delete,
 }
 
 impl Method {
-    /// As HTTP writes it.
+    /// Returns the method's name as HTTP writes it, such as `GET`.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Get => "GET",
@@ -92,13 +93,13 @@ impl Method {
 /// A query parameter or a header.
 #[derive(Debug, Clone, Copy)]
 pub struct Parameter {
-    /// Its name.
+    /// The name of the query parameter or header, such as `dryRun`.
     pub name: &'static str,
-    /// Query string or header.
+    /// Whether the parameter is sent in the query string or as a header.
     pub place: ParameterLocation,
-    /// Its values.
+    /// The values that the parameter accepts.
     pub values: Values,
-    /// What it does.
+    /// The parameter's description in the API reference.
     pub doc: &'static str,
 }
 
@@ -116,42 +117,42 @@ pub enum ParameterLocation {
 pub enum Values {
     /// Any text of the documented form.
     Text,
-    /// Required text.
+    /// Text that every request must include.
     Needed,
     /// `true` or `false`.
     Flag,
     /// Whole numbers, both bounds included.
     Number {
-        /// The minimum.
+        /// The smallest allowed number.
         min: u64,
-        /// The maximum.
+        /// The largest allowed number.
         max: u64,
     },
-    /// One of these.
+    /// Any one of the listed words.
     Words(&'static [&'static str]),
 }
 
 /// A success response.
 #[derive(Debug, Clone, Copy)]
 pub struct Response {
-    /// The status.
+    /// The HTTP status code.
     pub status: u16,
-    /// When it is returned.
+    /// The response's description in the API reference, which says when the response is returned.
     pub doc: &'static str,
-    /// What the body is.
+    /// The format and schema of the response's body.
     pub body: ResponseBody,
 }
 
 /// The body of a success response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ResponseBody {
-    /// JSON of that schema.
+    /// A JSON document of the named schema.
     Json(&'static str),
-    /// A page of items of that schema.
+    /// A page of a list whose items have the named schema.
     ListOf(&'static str),
-    /// An endless stream of server-sent events whose data has that schema.
+    /// An endless stream of server-sent events whose data has the named schema.
     EventsOf(&'static str),
-    /// Something else, of that media type.
+    /// A body of the given media type, without a named schema.
     Other(&'static str),
 }
 
@@ -182,18 +183,19 @@ impl Operation {
             .filter_map(|part| part.strip_circumfix('{', '}'))
     }
 
-    /// Query parameters and headers.
+    /// Returns the operation's query parameters and headers.
     pub fn query_and_headers(&self) -> impl Iterator<Item = &'static Parameter> {
         self.parameters.iter().copied().flatten()
     }
 
-    /// Whether the operation accepts that header.
+    /// Whether the operation accepts the header `name`.
     pub fn takes_header(&self, name: &str) -> bool {
         self.query_and_headers()
             .any(|parameter| parameter.place == ParameterLocation::Header && parameter.name == name)
     }
 
-    /// Whether the operation changes state. None does without authentication.
+    /// Whether the operation changes the state. An operation that needs no authentication, such as the sign-in, never
+    /// does, even if it is a `POST`.
     pub const fn is_mutation(&self) -> bool {
         !matches!(self.method, Method::Get) && !matches!(self.needs, Needs::Nothing)
     }
@@ -230,12 +232,12 @@ impl Operation {
     }
 }
 
-/// The operation of that id.
+/// Returns the operation with the given ID, such as `claim_create`.
 pub fn operation(id: &str) -> Option<&'static Operation> {
     operations().find(|operation| operation.id == id)
 }
 
-// Names of 0.2.0, which programs that use `ipam-client` may still have.
+// Keep the type's name from version 0.2.0, which programs that depend on `ipam-client` may still use.
 #[doc(hidden)]
 pub use ParameterLocation as Place;
 

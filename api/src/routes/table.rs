@@ -70,7 +70,7 @@ const fn first_type_name(names: &'static [&'static str]) -> Option<&'static str>
     }
 }
 
-/// Every operation.
+/// Returns all operations of the HTTP API, in the order of the table.
 pub fn operations() -> impl Iterator<Item = &'static Operation> {
     OPERATION_TABLE.iter()
 }

@@ -11,7 +11,7 @@ use ctl_servers::names::parse_zone_name;
 use encoding_rs::Encoding;
 use ipam_types::name::Name;
 
-/// `export`
+/// The arguments of `ipamctl export`.
 #[derive(Debug, Args)]
 pub struct Export {
     /// What to export
@@ -50,7 +50,7 @@ pub enum ExportFormat {
     Json,
 }
 
-/// `import`
+/// The arguments of `ipamctl import`.
 #[derive(Debug, Args)]
 pub struct Import {
     /// CSV, Excel, OpenDocument, JSON or YAML files, lease files, hosts files, zone files, configurations of Kea, dhcpd, dnsmasq or Windows DHCP; - for stdin
@@ -95,13 +95,13 @@ pub struct Import {
     /// Write the rows that were not imported to this CSV file
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// Whether to change nothing.
+    /// The flag `--dry-run`.
     #[command(flatten)]
     pub dry_run: DryRun,
 }
 
 impl Import {
-    /// The space of the rows that name none.
+    /// The space for rows that name no space: the value of `--space`, or else `default`.
     pub(crate) fn space(&self) -> &Name {
         static DEFAULT: LazyLock<Name> =
             LazyLock::new(|| Name::new("default").expect("it is a name"));
@@ -109,7 +109,7 @@ impl Import {
     }
 }
 
-/// `compare`
+/// The arguments of `ipamctl compare`.
 #[derive(Debug, Args)]
 pub struct Compare {
     /// Files that import reads, or any text such as the output of 'ip neigh' or 'nmap -oX -'; - for stdin
@@ -142,7 +142,7 @@ pub struct Compare {
 }
 
 impl Compare {
-    /// The dry run of an import that reads the same files.
+    /// Returns the arguments of a dry-run import that reads the same files.
     pub(crate) fn as_import(&self) -> Import {
         Import {
             files: self.files.clone(),
@@ -167,9 +167,9 @@ impl Compare {
 /// What `cluster recover` does besides applying its files.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RecoverFlags {
-    /// `--release-unlisted`
+    /// Whether `--release-unlisted` is set: the files are complete, so the backup's claims that they lack are released.
     pub release_unlisted: bool,
-    /// `--keep-closed`
+    /// Whether `--keep-closed` is set: the recovery opens no pool.
     pub keep_closed: bool,
 }
 
@@ -185,7 +185,7 @@ pub(crate) enum Task {
 /// A value of `--origin`.
 #[derive(Debug, Clone)]
 pub struct ZoneOrigin {
-    /// `None` for all other files.
+    /// The zone file that this origin is for. `None` for every file that no other `--origin` names.
     pub(crate) file: Option<PathBuf>,
     pub(crate) name: String,
 }

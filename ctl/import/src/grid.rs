@@ -22,15 +22,15 @@ const TEXT_BYTES_MAX: usize = 64 << 20;
 /// Ends a cell in [`ImportTable::text`].
 const END_OF_CELL: char = '\0';
 
-/// Rows among which the headings are looked for.
+/// The number of rows at the top of a table that are searched for its headings, or sampled to guess its layout.
 pub(crate) const HEADING_SEARCH_ROWS: usize = 200;
 
 /// A row that is not blank.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct InputRow {
-    /// The line on which it starts, from 1.
+    /// The line on which the row starts, counted from 1.
     pub(crate) line: u64,
-    /// Its cells. Unquoted cells are trimmed.
+    /// The row's cells. Unquoted cells are trimmed.
     pub(crate) cells: Vec<String>,
 }
 
@@ -53,7 +53,7 @@ impl InputRow {
 /// The source of a table, where that affects how its rows are interpreted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum TableSource {
-    /// Maintained by hand, so it may list unused addresses.
+    /// A sheet that is maintained by hand, and so may list unused addresses.
     Sheet,
     /// The rows outside the tables that mention an address.
     Title,
@@ -63,7 +63,7 @@ pub(crate) enum TableSource {
     Objects,
     /// A hosts file or a lease file.
     HostsOrLeases,
-    /// Any text. The cells describe the addresses in [`ImportTable::text_rows`].
+    /// Free text. The cells describe the addresses in [`ImportTable::text_rows`].
     FreeText,
     /// Text that a reader leaves out on purpose, such as routes.
     Ignored,
@@ -71,30 +71,31 @@ pub(crate) enum TableSource {
     Unmapped,
 }
 
-/// An address or range of any text.
+/// An address or range that was found in free text.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TextRow {
     pub(crate) span: AddressSpan,
     pub(crate) skip_reason: Option<SkipReason>,
-    /// Another address that may be the first of a range, or the address itself if it is an end without a counterpart.
+    /// Set if the address may be an end of a range that was not recognized. It is the address that may be the range's
+    /// first, or this address itself if the other end was not found.
     pub(crate) neighbor: Option<Address>,
 }
 
 /// A table. All cells share one string, so that a million rows take little more memory than their file.
 #[derive(Debug)]
 pub(crate) struct ImportTable {
-    /// The file, with the sheet or list in it.
+    /// The file's name, including the name of the sheet or list that has the table.
     pub(crate) file: Arc<str>,
     pub(crate) origin: TableSource,
-    /// The position of its file among the command's.
+    /// The index of the table's file among the command's files.
     pub(crate) input: usize,
     pub(crate) headings: Vec<String>,
-    /// The number of columns to its left in its sheet.
+    /// The number of columns to the left of the table in its sheet.
     pub(crate) first_column: usize,
-    /// One for each row, if it is made of any text.
+    /// The address or range of each row, if the table was made from free text. Empty for other tables.
     pub(crate) text_rows: Vec<TextRow>,
     text: String,
-    /// The line of each row, and where it ends in `text`.
+    /// For each row: its line in the file, and the offset in `text` at which its cells end.
     rows: Vec<(u64, usize)>,
 }
 
@@ -112,7 +113,7 @@ impl ImportTable {
         }
     }
 
-    /// An empty table from the same place.
+    /// Returns an empty table with other headings, for the same file and position as this table.
     pub(crate) fn with_headings(&self, headings: &[impl AsRef<str>]) -> Self {
         Self {
             input: self.input,
@@ -121,7 +122,8 @@ impl ImportTable {
         }
     }
 
-    /// Whether both are parts of one list, under the same headings.
+    /// Whether this table and `other` are sections of one list: they are in the same sheet and columns, and have the
+    /// same headings.
     pub(crate) fn has_layout_of(&self, other: &Self) -> bool {
         [self, other]
             .iter()
@@ -139,7 +141,7 @@ impl ImportTable {
         self.rows[row].0
     }
 
-    /// The first row in or below a line.
+    /// The index of the first row that starts in or below `line`.
     pub(crate) fn index_of_line(&self, line: u64) -> usize {
         self.rows.partition_point(|(own, _)| *own < line)
     }
@@ -180,7 +182,7 @@ impl ImportTable {
         location
     }
 
-    /// The heading of a column, or else its position.
+    /// The heading of a column, or its position, such as "column 3", if it has no heading.
     pub(crate) fn heading(&self, column: usize) -> String {
         match self.headings.get(column) {
             Some(heading) if !heading.is_empty() => heading.clone(),
@@ -241,7 +243,7 @@ impl CellBudget {
             .ok_or_else(too_many_cells_error)
     }
 
-    /// Counts a text that `copies` cells have.
+    /// Counts a text of `bytes` bytes that `copies` cells have. Fails if the cell or the total exceeds its limit.
     pub(crate) fn add_text(&mut self, bytes: usize, copies: usize) -> io::Result<()> {
         self.bytes = self.bytes.saturating_add(bytes.saturating_mul(copies));
         if bytes > CELL_BYTES_MAX {
@@ -277,7 +279,7 @@ pub(crate) fn invalid_file_error(reason: impl std::fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
 }
 
-/// The error for a line of such a file. `what` continues the sentence "line 3".
+/// The error for a line that cannot be imported. `what` continues the sentence "line 3".
 pub(crate) fn invalid_line_error(line: u64, what: &str) -> io::Error {
     invalid_file_error(format!("line {line} {what}"))
 }

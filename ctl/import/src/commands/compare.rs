@@ -22,7 +22,7 @@ use crate::plan::options::PlanOptions;
 use crate::read::files::ImportInputs;
 use crate::text::columns::format_csv_row;
 
-/// Lists the differences between the addresses that the files show in use and the record.
+/// Lists the differences between the addresses that the files show in use and the cluster's claims.
 pub async fn run(context: &Context, compare: &Compare) -> Result<(), CliError> {
     let (client, tenant, import) = (&context.client, context.tenant()?, compare.as_import());
     let options = PlanOptions::of(&import, tenant);
@@ -40,7 +40,7 @@ pub async fn run(context: &Context, compare: &Compare) -> Result<(), CliError> {
         ));
     }
     let (count, mut found) = (comparison.address_count(), Discrepancies::default());
-    // A failed scan must not pass for a network without differences.
+    // Fail if there is nothing to compare. Otherwise a failed scan would look like a network without differences.
     if count == 0 {
         return Err(CliError::File(
             "nothing was compared: the files show no address of a pool in use".to_owned(),
@@ -133,7 +133,7 @@ async fn observe<'a>(
     Ok(observed)
 }
 
-/// A table for `import` with these addresses and their spaces.
+/// Formats the sightings and their spaces as a CSV table that `ipamctl import` can read.
 fn rows_for_import<'a>(sightings: impl Iterator<Item = (&'a Sighting, &'a Name)>) -> String {
     let mut text = format_csv_row(["Address", "Hostname", "MAC", "Status", "VRF"]);
     for (one, space) in sightings {

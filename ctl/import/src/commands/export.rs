@@ -54,16 +54,18 @@ pub async fn run(context: &Context, export: &Export) -> Result<(), CliError> {
         }
         Exported::Classes => ("Class", &[][..]),
     };
-    // Classes hold no addresses, so a recovery does not read them.
+    // Only rows that a recovery reads get their tenant and a stamp. Classes hold no addresses, so a recovery does not
+    // read them.
     let origin = (export.what != Exported::Classes).then_some(context.tenant()?.clone());
     let time = Time(clock::now_ms());
     let cluster = match context.client.tenant_recovery_show(context.tenant()?).await {
         Ok(answer) => answer.body.cluster_id,
-        // A node of 0.1.0 lacks the route. The list reports any other cause.
+        // Go on without the cluster's ID, because a node of 0.1.0 lacks this route. If the refusal has another cause,
+        // the list request reports it.
         Err(Error::Refused(problem)) if matches!(problem.status, 403 | 404) => None,
         Err(error) => return Err(error.into()),
     };
-    // Rows that scroll past are progress enough.
+    // Show no spinner if stdout is a terminal, where the rows that scroll past show the progress.
     let progress = if io::stdout().is_terminal() {
         Progress::none()
     } else {
@@ -94,7 +96,7 @@ pub async fn run(context: &Context, export: &Export) -> Result<(), CliError> {
     progress.end();
     match written {
         Ok(()) => read?,
-        // The reader closed the pipe.
+        // The reader closed the pipe, as `head` does. That is not an error.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
         Err(source) => {
             let what = "cannot write to stdout".to_owned();
@@ -110,7 +112,7 @@ struct ExportPageSender<'a> {
     to: Sender<ExportPage>,
     progress: &'a Progress,
     rows: usize,
-    /// It has the lowest revision of the pages so far.
+    /// The stamp for the exported rows. Its revision is the lowest of the pages so far.
     stamp: ExportStamp,
 }
 
@@ -122,12 +124,12 @@ impl ExportPageSender<'_> {
                 Ok(pool) if export.what == Exported::Claims && pool.body.status.children > 0 => {
                     self.progress.note(&descendants_hint(&pool.body));
                 }
-                // To a list, a pool that does not exist is a filter that matches nothing.
+                // Report an unknown pool here, because the list request treats it as a filter that matches nothing.
                 Err(error) if self.rows == 0 => return Err(error.into()),
                 _ => {}
             }
         }
-        // An export without rows still has its headings.
+        // Send an empty page, so that an export without rows still gets its header row.
         self.send(Vec::<Value>::new()).await;
         Ok(())
     }
@@ -192,7 +194,7 @@ impl ExportPageSender<'_> {
     async fn send<T: Serialize + Send + 'static>(&mut self, items: Vec<T>) {
         self.rows += items.len();
 
-        // The writer reports why it has ended.
+        // Ignore a failed send: it means that the writer has ended, and the writer reports why.
         self.to
             .send((
                 self.stamp,

@@ -1,4 +1,5 @@
-//! Turns what other tenants use of a tenant's pools into reservations, so that it is not free in a copy.
+//! Exports the blocks that other tenants use in a tenant's pools as reservations, so that the blocks are not free in an
+//! imported copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,10 +18,11 @@ use serde_json::{Value, json};
 use crate::args::Export;
 use crate::text::sanitize_names::{OTHER_TENANT_LABEL, OTHER_TENANT_NAME_PREFIX};
 
-/// Counts the tenant's own holders, so that the allocations are listed only if there are others.
+/// Finds the blocks that other tenants use in this tenant's pools. It counts the tenant's own holders first, so that
+/// the allocations are listed only if a pool has other holders.
 #[derive(Debug, Default)]
 pub(crate) struct OtherTenantUsage {
-    /// The tenant's claims and child pools, by pool.
+    /// The number of the tenant's own claims and child pools in each pool.
     own_counts: BTreeMap<String, u64>,
 }
 
@@ -37,7 +39,8 @@ impl OtherTenantUsage {
         }
     }
 
-    /// The reservations, as exported claims. An export of some labels or owners has none.
+    /// Returns the blocks of other tenants as reservations, in the format of exported claims. An export that is
+    /// filtered by labels or owners gets no such rows.
     pub(crate) async fn export_as_reservations(
         mut self,
         client: &Client,
@@ -121,7 +124,8 @@ fn allocation_to_reservation(allocation: &Allocation) -> Value {
         "labels": { OTHER_TENANT_LABEL: tenant.map_or("", Name::as_str) },
         "status": { "pool": allocation.pool, "allocatedCIDR": allocation.cidr, "phase": "Allocated" },
     });
-    // Without a generation the row is an ordinary claim, which does not take the place of a gateway's reservation.
+    // Give a generation only to another tenant's block. A gateway's row has none, so it imports as an ordinary claim,
+    // which does not replace a pool's own reservation of that gateway.
     if tenant.is_some() {
         claim["status"]["generation"] = allocation.generation.into();
     }

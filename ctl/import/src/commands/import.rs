@@ -68,7 +68,7 @@ async fn apply_all(
         run.apply_item(item).await?;
     }
     run.apply_networks().await?;
-    // Before the claims, so that a lease in a new dynamic range gets none.
+    // Apply the subnets' DHCP ranges before the claims, so that a DHCP lease in a new range gets no claim.
     let table_rows = rows.tables.row_count();
     run.apply_subnet_facts(&servers.subnets, table_rows).await?;
     // If reading a file fails midway, the earlier rows are still imported.

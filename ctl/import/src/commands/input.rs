@@ -20,32 +20,36 @@ use crate::read::files::{ImportInputs, StreamedFileQueue};
 use crate::read::parsed_row::ParsedRow;
 use crate::resolve::{ImportTables, TableFacts, complete_octets_from_pool};
 
-/// Rows between two updates of the progress.
+/// The number of rows between two updates of the progress display.
 const PROGRESS_INTERVAL_ROWS: usize = 500;
 
 /// The content of a command's files.
 pub(super) struct Input {
-    /// The notes, the networks of the tables, and the rows before the first claim of each streamed file.
+    /// The items to handle first: the notes, the networks of the tables, and the rows before the first claim of each
+    /// streamed file.
     pub(super) head: Vec<Item>,
     pub(super) servers: ServerFacts,
-    /// Addresses that cells mention as used, and that are allocated already. They need no step.
+    /// Addresses that cells mention as used, and that are already allocated. An import does nothing for them.
     pub(super) held_mentions: Vec<Fact>,
-    /// The pools, with those that the networks of the tables will get.
+    /// The existing pools, and the pools that will be created for the networks of the tables.
     pub(super) planned: ImportPoolIndex,
     pub(super) rows: Rows,
     pub(super) progress: Progress,
 }
 
-/// The other rows: first those that are streamed, then those of the tables.
+/// The rows that follow `Input::head`: first those of the streamed files, then those of the tables.
 pub(super) struct Rows {
     tenant: Name,
     streams: StreamedFileQueue,
     pub(super) tables: TableFacts,
-    /// The rows so far. Those of the tables have the first numbers, and the servers' subnets the next.
+    /// The number of rows so far, which is also the next row's number. The rows of the tables have the first numbers,
+    /// and the servers' subnets the next.
     pub(super) count: usize,
 }
 
 impl Input {
+    /// Resolves and checks the tables of the files, and returns the files' content as facts.
+    ///
     /// # Errors
     /// A file cannot be read, or a table has addresses that would stay free.
     pub(super) async fn resolve<'a>(
@@ -60,7 +64,8 @@ impl Input {
                 "{}: the mapping does not mention {cell:?}, which may have an address",
                 at.at()
             );
-            // Its pool would be opened with that address free.
+            // A recovery must stop here, because it would open the address's pool while the address is free. Other
+            // commands only warn.
             if task == Task::Recover {
                 return Err(CliError::File(format!(
                     "{text}. Map its table and column, or leave them out with skip = true or the field ignore. Nothing was changed"
@@ -192,14 +197,16 @@ impl Rows {
     }
 }
 
-/// Completes what one file cannot know: a mask that only the pool has, and the ranges of another server.
+/// Completes the servers' subnets with what their own file cannot know: a netmask that only the pool has, and the
+/// ranges that another server leases.
 fn complete_subnets(
     servers: &mut ServerFacts,
     pools: &ImportPoolIndex,
     space: &Name,
     task: Task,
 ) -> Result<(), CliError> {
-    // With split scopes, each server excludes what the other leases.
+    // Do not reserve excluded addresses that another server leases. When two DHCP servers split a scope, each excludes
+    // the other's part.
     let leased = Range::coalesce(servers.subnets.iter().flat_map(|it| &it.ranges).copied());
     for subnet in &mut servers.subnets {
         subnet.reserved = subnet
@@ -209,11 +216,11 @@ fn complete_subnets(
             .collect();
     }
     for subnet in servers.subnets.iter_mut().filter(|it| !it.has_mask) {
-        // If several spaces have the range, the plan refuses it.
+        // Take the first space that fits. If several spaces have the range, the plan refuses it later.
         let fitting = pools.fitting_pools(subnet.prefix);
         let space = fitting.first().map_or(space, |(space, _)| space);
         let pool = pools.innermost_pool_containing(space, subnet.prefix);
-        // A pool with children is no subnet.
+        // Take the subnet only from a pool without child pools, because a pool with children is not a subnet.
         match pool.filter(|(block, _)| pools.pools_within(space, *block).count() == 1) {
             Some((block, _)) => subnet.prefix = block,
             None if task == Task::Compare => {}

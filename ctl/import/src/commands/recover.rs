@@ -30,7 +30,8 @@ use crate::plan::recovery::summary::describe_files;
 use crate::plan::recovery::{Restored, plan_recovery};
 use crate::read::files::ImportInputs;
 
-/// With `--keep-closed`, the files may be only a few rows, and nearly every claim is unlisted.
+/// Maximum number of unlisted claims that the table shows with `--keep-closed`; more are only counted. With that flag,
+/// the files may have only a few rows, so that nearly every claim is unlisted.
 const UNLISTED_SHOWN_MAX: usize = 20;
 
 /// Makes a restored tenant agree with what the files show in use, and opens the pools that they cover.
@@ -43,7 +44,7 @@ pub async fn run(context: &Context, import: &Import, flags: RecoverFlags) -> Res
         let reason = "--write-mapping, --grace, --update and --report are flags of import; '-o json' prints the differences";
         return Err(CliError::Usage(reason.to_owned()));
     }
-    // A node that lags would show a state from before an earlier run.
+    // Use linearizable reads, because a lagging node could show the state from before an earlier run of this command.
     let (client, tenant) = (
         &context.client.with_consistency(Consistency::Linearizable),
         context.tenant()?,
@@ -64,7 +65,7 @@ pub async fn run(context: &Context, import: &Import, flags: RecoverFlags) -> Res
     for line in describe_files(&items, &servers, &recovery) {
         output::note(&line);
     }
-    // The loader may have read only some spaces, and from a node that lags.
+    // Read the pools again, because the loader may have read only some spaces, and from a lagging node.
     let mut inventory = Inventory::new(loader.pools.reload(client, tenant).await?);
     inventory
         .load_matching_claims(client, tenant, Filter::new(), restore_revision, |_| true)
@@ -123,7 +124,8 @@ pub async fn run(context: &Context, import: &Import, flags: RecoverFlags) -> Res
     open_pools(client, tenant, &plan, import.dry_run).await
 }
 
-/// Also returns the cells of any column `pool` that is not read. Afterwards, `loader` has the existing pools among which the facts belong.
+/// Reads all files. Returns their items, the servers' facts, and the cells of any column `pool` that is not read.
+/// Afterwards, `loader` has the existing pools in which the facts may belong.
 async fn read_all_facts<'a>(
     context: &'a Context,
     import: &'a Import,

@@ -1,11 +1,13 @@
-//! Places the slices of `KubeSlice` where `ipamctl apply` looks for them, so that it renumbers no cluster.
+//! Places the slices of `KubeSlice` in the pools where `ipamctl apply` looks for them, so that `apply` renumbers no
+//! cluster.
 //!
-//! 1. A slice of the tenant's project goes to the pool of its name, or else to a pool around its subnets that is no other
-//!    slice. Without either, it gets a new pool.
-//! 2. A slice of another project needs a space named after its namespace, or a pool in a tenant without slices of its own.
-//! 3. A cluster has one claim in its slice: the row takes the name of the one that `apply` has made.
+//! 1. A slice of the tenant's project goes to the pool with the slice's name, or else to a pool that contains its
+//!    subnets and is not another slice. If neither exists, the slice gets a new pool.
+//! 2. A slice of another project needs a space named after its namespace, or a pool in a tenant without slices of its
+//!    own.
+//! 3. A cluster has one claim in its slice. If `apply` has already made that claim, the row takes the claim's name.
 //!
-//! `--pool` overrides the first two.
+//! `--pool` overrides rules 1 and 2.
 
 use api::kube::slice_ipam;
 use api::kube::slice_manifest::{SUBNET_SIZE_DEFAULT, SUBNET_SIZE_FIELDS, slice_pool_fields};
@@ -25,7 +27,8 @@ use crate::read::parsed_row::{ParsedRow, Record, Slice};
 /// The slices of the tenant's project in the files.
 struct OwnSlices {
     names: Vec<String>,
-    /// Those that get new pools. A dry run must see their overlaps, too.
+    /// The name and range of each slice that gets a new pool. A dry run creates no pools, so it needs this list to
+    /// detect overlaps between new slices.
     new_ranges: Vec<(String, Prefix)>,
 }
 
@@ -72,7 +75,8 @@ impl SlicePlacer<'_, '_> {
         Ok(expanded)
     }
 
-    /// Returns the row of a new pool, or a remark if `apply` would not find the slice as it is.
+    /// Chooses the pool for a slice of the tenant's own project. Returns the row of a new pool, an invalid row if the
+    /// slice overlaps another, or a remark if `ipamctl apply` would not find the slice as it is.
     async fn place_own_slice(
         &mut self,
         slice: &mut Slice,
@@ -128,12 +132,12 @@ impl SlicePlacer<'_, '_> {
         let mut fields = slice_pool_fields(name.as_str().into(), range.to_string().into());
         fields.extend(SUBNET_SIZE_FIELDS.map(|field| (field.to_owned(), size.into())));
         fields.insert("space".to_owned(), space.as_str().into());
-        // A recovery opens no pool whose gateway is unknown.
+        // State that the pool has no gateway, because a recovery does not open a pool whose gateway is unknown.
         fields.insert("gateway".to_owned(), "off".into());
         Ok(Some(ParsedRow::Pool(fields.into())))
     }
 
-    /// Skips its rows, or leaves them to the usual search for their pool.
+    /// Handles a slice of another project: either skips its rows, or leaves them to the usual search for a pool.
     async fn place_other_slice(
         &mut self,
         slice: &mut Slice,
@@ -186,7 +190,8 @@ impl SlicePlacer<'_, '_> {
         Ok(pool.map(|(_, pool)| pool.name.clone()))
     }
 
-    /// By its name, or because it has a slice of the project that its name stands for.
+    /// Whether the tenant belongs to a `KubeSlice` project: its name is the project's namespace, or it has a slice in
+    /// the namespace `kubeslice-TENANT`.
     async fn is_tenant_of_project(&self) -> Result<bool, CliError> {
         let tenant = self.tenant;
         let namespace = slice_ipam::namespace(tenant);
@@ -219,7 +224,8 @@ impl SlicePlacer<'_, '_> {
     }
 }
 
-/// The tenants `kubeslice-PROJECT` and `PROJECT` both have that namespace.
+/// Whether a slice belongs to the tenant's project. The namespace `kubeslice-PROJECT` matches both the tenants
+/// `kubeslice-PROJECT` and `PROJECT`.
 fn is_of_tenant(slice: &Slice, tenant: &Name) -> bool {
     ["", tenant.as_str(), &slice_ipam::namespace(tenant)].contains(&slice.namespace.as_str())
 }
@@ -231,7 +237,7 @@ fn claims(slice: &mut Slice) -> impl Iterator<Item = &mut Record> {
     })
 }
 
-/// Its first subnet, or else its range.
+/// The slice's first subnet, or the slice's range if it has no subnets.
 fn first_block(slice: &mut Slice) -> Option<Prefix> {
     let subnet = claims(slice).find_map(|it| it.fields["cidr"].as_str()?.parse().ok());
     subnet.or(slice.range)

@@ -63,8 +63,8 @@ pub(super) fn resolve_tables(
     }
 }
 
-/// Writes the guessed mapping. Then fails with the first of the `stops`, which were held back so that the user has a mapping to
-/// correct.
+/// Writes the guessed mapping to `path`. Then fails with the first of the errors in `stops`, which were held back so
+/// that the user has a mapping to correct.
 pub(super) fn save_mapping(
     path: &Path,
     assignment: &mut Assignment,
@@ -78,7 +78,7 @@ pub(super) fn save_mapping(
             "--write-mapping needs the name of a file".to_owned(),
         ));
     }
-    // It may be an edited mapping, or one of the sheets.
+    // Do not overwrite a file with other content: it may be an edited mapping, or one of the input sheets.
     if path.is_file() && !std::fs::read(path).is_ok_and(|it| it.is_empty() || it == text.as_bytes())
     {
         return Err(CliError::File(format!(
@@ -154,7 +154,8 @@ impl TableCheck<'_> {
             self.pools,
             self.import.report.is_some() || only_reads,
         );
-        // The items of a row that cannot be read need no second message.
+        // Report the unaccounted addresses only if there is no other error, because the addresses of an unreadable row
+        // need no second message.
         if stops.is_empty() {
             stops = account.fatal_errors;
         }
@@ -181,7 +182,7 @@ impl TableCheck<'_> {
             return Err(CliError::File(reason.to_owned()));
         }
         head.extend(account.skipped);
-        // The tables of one file may have the same remarks.
+        // Drop repeated notes, because the tables of one file may cause the same remarks.
         notes.dedup();
         head.extend(notes.into_iter().map(Item::Note));
         Ok(mentions)

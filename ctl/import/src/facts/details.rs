@@ -1,4 +1,4 @@
-//! The names, labels and other details of a fact, and the claims that they make.
+//! The names, labels and other details of a fact, and the claim requests that are built from them.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::text::sanitize_names::{
     default_pool_name, sanitize_name, sanitize_owner,
 };
 
-/// An empty text is absent.
+/// The owner, description, labels and annotations of a fact. An empty string means that the fact has no such value.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Details {
     pub(crate) owner: String,
@@ -25,21 +25,21 @@ pub(crate) struct Details {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct BlockNames {
     pub(crate) written: String,
-    /// Another fact has the same name, so the address is appended.
+    /// Whether another fact has the same name. The block's address is then appended to the name.
     pub(crate) is_shared: bool,
-    /// Appended too, because another space may have the same name and address.
+    /// The space to append to the name, if another space may have the same name and address.
     pub(crate) space: Option<Name>,
 }
 
 impl Details {
-    /// Keeps a text as an annotation, unless the key has one.
+    /// Sets an annotation, unless the key already has a value.
     pub(crate) fn annotate(&mut self, key: &str, text: &str) {
         self.annotations
             .entry(key.to_owned())
             .or_insert_with(|| text.to_owned());
     }
 
-    /// Takes the owner, description and labels that it lacks.
+    /// Copies the owner, description and labels from `other`, where `self` lacks them.
     pub(crate) fn fill_from(&mut self, other: &Self) {
         for (own, text) in [
             (&mut self.owner, &other.owner),
@@ -62,7 +62,8 @@ impl Details {
         }
     }
 
-    /// Cuts the description and the labels to what a node accepts. Returns those that were too long, with their limits.
+    /// Truncates the description and the label values to the lengths that a node accepts. Returns the name and the byte
+    /// limit of each field that was too long.
     pub(crate) fn cut_to_limits(&mut self) -> Vec<(String, usize)> {
         let mut cut = Vec::new();
         let mut limit = |kind: &str, key: &str, text: &mut String, bytes: usize| {
@@ -83,7 +84,7 @@ impl Details {
         cut
     }
 
-    /// The claim of a block, without its pool.
+    /// Builds the claim request for a block. The caller chooses the pool.
     pub(crate) fn into_claim(
         mut self,
         names: &BlockNames,
@@ -100,7 +101,8 @@ impl Details {
             }
         };
         ClaimCreate {
-            // The suffixes may have made it too long.
+            // Sanitize the name again if it is invalid, because the appended address or space may have made it too
+            // long.
             name: if Name::new(&name).is_ok() {
                 Some(name)
             } else {
@@ -124,7 +126,8 @@ impl BlockNames {
         }
     }
 
-    /// Those of a reservation.
+    /// The names for a reservation's blocks, which are named after their addresses and, outside the default space,
+    /// after the space.
     pub(crate) fn unnamed_in(space: &Name) -> Self {
         Self {
             space: (space.as_str() != "default").then(|| space.clone()),

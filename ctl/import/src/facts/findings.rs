@@ -6,10 +6,11 @@ use api::plural::counted;
 
 use super::origin::SourceLine;
 
-/// The number of further rows that a message names.
+/// Maximum number of rows that a message names besides its first row.
 const FURTHER_ROWS_SHOWN_MAX: usize = 3;
 
-/// For each cause: the text about its first row, its first rows, and the number of all.
+/// Messages grouped by cause. Each cause has the message about its first row, its first few rows, and the total number
+/// of its rows.
 #[derive(Debug)]
 pub(crate) struct Findings<Cause>(BTreeMap<Cause, (String, Vec<SourceLine>, usize)>);
 

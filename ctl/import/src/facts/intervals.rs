@@ -6,7 +6,7 @@ use ipam_types::prefix::Address;
 
 use crate::text::address::AddressSpan;
 
-/// Spans that do not overlap, by space and first address, each with its last address and its holder.
+/// Address spans that do not overlap. Maps a span's space and first address to its last address and its holder.
 #[derive(Debug, Default)]
 pub(crate) struct AddressIntervalMap(BTreeMap<(u32, Address), (Address, u32)>);
 

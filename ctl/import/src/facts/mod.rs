@@ -25,11 +25,11 @@ use crate::text::address::{AddressSpan, is_special_use_address};
 pub(crate) enum Item {
     Fact(Fact),
     Class(SourceLine, Box<ClassCreate>),
-    /// The row asks for nothing, for this reason.
+    /// A row that asks for nothing, and the reason why it is skipped.
     Skipped(SourceLine, String),
-    /// The scanner found these addresses, and no fact has them.
+    /// Addresses that the scanner found and that no fact has, with the reason.
     SkippedAddress(SourceLine, AddressSpan, SkipReason),
-    /// The row cannot be read. Its name and block are empty if they are unknown.
+    /// A row that cannot be read. `name` and `cidr` are empty if they are unknown.
     Invalid {
         origin: Origin,
         name: String,
@@ -39,12 +39,13 @@ pub(crate) enum Item {
     Note(String),
 }
 
-/// One statement of a file.
+/// A file's statement about a network, a host, a range or a reservation.
 #[derive(Debug, Clone)]
 pub(crate) struct Fact {
     pub(crate) origin: Origin,
     pub(crate) subject: Subject,
-    /// Set if it needs no pool or claim of its own. It still shows its addresses in use.
+    /// Why the fact needs no pool or claim of its own, or `None` if it needs one. A skipped fact still shows that its
+    /// addresses are in use.
     pub(crate) skip: Option<Box<Skip>>,
 }
 
@@ -53,15 +54,15 @@ pub(crate) enum Subject {
     Network(Network),
     Host(Box<Host>),
     Range(Box<Addresses>),
-    /// Addresses that a row about something else sets aside.
+    /// Addresses to reserve that appear in a row about something else, such as the gateway in a host's row.
     Reservation(Box<Addresses>, ReservedFor),
 }
 
 #[derive(Debug, Clone)]
 pub(crate) enum Network {
-    /// The file states the whole pool, with its place among the others.
+    /// A pool that the file states in full, including its parent or space.
     Pool(Box<PoolCreate>),
-    /// Its place follows from its block.
+    /// A network whose parent pool the plan derives from its block.
     Subnet(Box<Subnet>),
 }
 
@@ -82,16 +83,16 @@ pub(crate) struct StatedVlan {
     pub(crate) domain: Option<String>,
 }
 
-/// The user of one exact block.
+/// A host, or any other holder of one exact block.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Host {
-    /// It has a name and a `cidr`. The plan finds the pool if that is absent.
+    /// The claim request, with a name and a `cidr`. If it has no pool, the plan chooses one.
     pub(crate) claim: ClaimCreate,
     pub(crate) space: SpaceHint,
-    /// The host name in its row; empty if that is the name of something else.
+    /// The host name as the row has it. Empty if the row's name belongs to something else.
     pub(crate) written_name: String,
     pub(crate) matching: Matching,
-    /// Why the rest of its row cannot be read. The block is in use all the same.
+    /// Why the rest of the host's row cannot be read, if it cannot. The block is in use all the same.
     pub(crate) fault: Option<Fault>,
 }
 
@@ -100,22 +101,23 @@ pub(crate) struct Host {
 pub(crate) struct Matching {
     /// The name that an earlier release gave the same claim.
     pub(crate) former_name: String,
-    /// The fields that the row sets to `false`, which its request omits.
+    /// The fields that the row sets to `false`. The request omits them, so the comparison needs this list.
     pub(crate) false_fields: Vec<String>,
-    /// The host labels for which its file has no place. Another file may have given them.
+    /// The host labels, such as `mac`, for which the row's file has no column. An update keeps them, because another
+    /// file may have set them.
     pub(crate) unknown_labels: &'static [&'static str],
 }
 
 /// The space in which to find a host's pool.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) enum SpaceHint {
-    /// That of `--space`.
+    /// The row names no space, so `--space` applies.
     #[default]
     Unstated,
     Stated(Name),
-    /// This one, unless it has no pools and the host names its own.
+    /// The space named by the row's `scope`. It is used unless it has no pools and the host names its own pool.
     Scope(Name),
-    /// This one, if it has pools.
+    /// A space that is used only if it has pools. Otherwise `--space` applies.
     IfPresent(Name),
 }
 
@@ -124,7 +126,7 @@ pub(crate) enum SpaceHint {
 pub(crate) struct Addresses {
     pub(crate) space: Name,
     pub(crate) span: AddressSpan,
-    /// The parts that no other fact has.
+    /// The parts of `span` that no other fact has.
     pub(crate) parts: Vec<AddressSpan>,
     pub(crate) names: BlockNames,
     pub(crate) details: Details,
@@ -134,7 +136,7 @@ pub(crate) struct Addresses {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ReservedFor {
     Gateway,
-    /// A comment has the address. The note explains its reservation.
+    /// A comment in a row mentions the address. `note` tells the user why the address is reserved.
     Mention {
         note: String,
     },
@@ -143,7 +145,7 @@ pub(crate) enum ReservedFor {
 
 #[derive(Debug, Clone)]
 pub(crate) struct Skip {
-    /// Many rows may share it.
+    /// Why the row is skipped. Many rows may share this text, and the report counts them by it.
     pub(crate) reason: &'static str,
     /// The explanation for this row.
     pub(crate) detail: Option<String>,
@@ -152,7 +154,7 @@ pub(crate) struct Skip {
 #[derive(Debug, Clone)]
 pub(crate) enum Fault {
     Unreadable(String),
-    /// A node would refuse its fields.
+    /// A node would refuse the row's fields with this problem.
     Refused(Box<Problem>),
 }
 
@@ -174,7 +176,7 @@ impl Item {
         }
     }
 
-    /// Whether it can be planned only after the networks before it.
+    /// Whether the item needs a pool, and so can be planned only after the networks that precede it.
     pub(crate) fn needs_pool(&self) -> bool {
         self.fact()
             .is_some_and(|it| !matches!(it.subject, Subject::Network(_)))
@@ -190,7 +192,8 @@ impl Fact {
         }
     }
 
-    /// Its addresses, if they yield to the blocks that are taken in them.
+    /// Returns the addresses of a range or reservation that is claimed around the blocks already taken in it. `None`
+    /// for hosts, networks, gateways and skipped facts.
     pub(crate) fn claimed_around_others(&self) -> Option<&Addresses> {
         match &self.subject {
             Subject::Range(it)
@@ -226,7 +229,7 @@ impl Host {
         self.claim.cidr.as_ref()?.parse().ok()
     }
 
-    /// Whether it has a pool, a selector or a class.
+    /// Whether the host's claim names a pool, a selector or a class.
     pub(crate) fn chooses_pool(&self) -> bool {
         self.claim.pool.is_some()
             || self.claim.pool_selector.is_some()
@@ -277,7 +280,8 @@ pub(crate) fn stated_blocks(pool: &PoolCreate) -> impl Iterator<Item = Prefix> {
     texts.filter_map(|cidr| cidr.parse().ok())
 }
 
-/// Makes an exported claim an ordinary one. A block in its grace period then needs no claim.
+/// Turns an exported claim into an ordinary claim. Returns a reason to skip it if its block was in its grace period,
+/// because such a block needs no claim.
 pub(crate) fn drop_exported_status(claim: &mut ClaimCreate) -> Option<Skip> {
     (claim.exported.take()?.phase == Phase::Released).then(|| Skip::because("it was released"))
 }

@@ -16,79 +16,84 @@ pub(crate) struct Origin {
     pub(crate) source: SourceLine,
     pub(crate) authority: Authority,
     pub(crate) naming: Naming,
-    /// It is a lease, a dynamic range or an end of one, so it needs no claim in a DHCP range.
+    /// Whether the fact is a DHCP lease, a dynamic range or an end of such a range. It then needs no claim in a DHCP
+    /// range.
     pub(crate) is_dynamic: bool,
-    /// The row is about something else, and only mentions this subnet, gateway or range.
+    /// Whether the row is about something else, and only mentions this subnet, gateway or range.
     pub(crate) is_implied: bool,
-    /// Its file also has addresses of other people's networks, as a zone does, so it needs no pool.
+    /// Whether the fact's file may also list addresses of other people's networks, as a zone file does. The fact is
+    /// then skipped if no pool has its address.
     pub(crate) may_be_foreign: bool,
-    /// The fact's row names no space, so a recovery looks for the fact's pool in all spaces.
+    /// Whether the fact's row names no space, so that a recovery looks for the fact's pool in all spaces.
     pub(crate) may_be_in_any_space: bool,
-    /// It is from a server's file that does not follow the claims, because `ipamctl publish` did not write it.
+    /// Whether the fact is from a DNS or DHCP server's file that `ipamctl publish` did not write, and that therefore
+    /// does not follow the claims.
     pub(crate) is_unpublished: bool,
-    /// It stands for another tenant's block.
+    /// Whether the fact stands for a block that another tenant holds.
     pub(crate) is_of_other_tenant: bool,
-    /// The generation, if it is a copy of a claim.
+    /// The claim's generation, if the fact is a copy of a claim, as in an export or a Terraform state.
     pub(crate) generation: Option<u64>,
     pub(crate) export: Option<Box<ExportOrigin>>,
     pub(crate) terraform: Option<Box<TerraformResource>>,
 }
 
-/// The place of a row.
+/// The file and line of a row.
 #[derive(Debug, Clone)]
 pub(crate) struct SourceLine {
-    /// The file, with the sheet or list in it.
+    /// The file's name, including the name of the sheet or list that has the row.
     pub(crate) file: Arc<str>,
-    /// From 1; 0 if the file itself is the row.
+    /// The row's line, counted from 1. It is 0 if the whole file is the row.
     pub(crate) line: u64,
-    /// What `line` counts.
+    /// The word for `line` in messages: "line", or "item" in a list of objects.
     pub(crate) unit: &'static str,
     /// The number of the row in the whole command, from 0.
     pub(crate) row: usize,
 }
 
-/// How much a fact knows about its addresses, the most first.
+/// How much a fact knows about the holder of its addresses. The variant that knows the most comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Authority {
-    /// It names their holder. Only such a fact replaces a claim.
+    /// The fact names the holder of its addresses. Only such a fact replaces a claim.
     Holder,
-    /// It lists a fixed host, but not its claim: a DHCP reservation, a published record, or a row without a name.
+    /// The fact lists a fixed host, but not its claim: a DHCP reservation, a published DNS record, or a row without a
+    /// name.
     FixedHost,
-    /// It only shows them in use, as a lease or a neighbor entry does.
+    /// The fact only shows that its addresses are in use, as a DHCP lease or an entry of a neighbor table does.
     Sighting,
 }
 
 /// How a claim's name came about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Naming {
-    /// The file states the claim's own fields.
+    /// The file states the claim's own fields, including its name.
     Stated,
-    /// It follows from a host name, and from the other rows.
+    /// The name is derived from a host name, and depends on the names in the other rows.
     Derived,
-    /// It was only found near the address, so any holder of that will do.
+    /// The name was only found near the address in free text, so any existing holder of the address satisfies the row.
     Incidental,
 }
 
-/// What an export says about itself. Those of earlier releases and of the console lack some of it.
+/// What an export says about itself. Exports of earlier releases and of the web console lack some of these fields.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ExportOrigin {
     pub(crate) tenant: Option<String>,
     pub(crate) stamp: Option<ExportStamp>,
-    /// It lists allocations, which have no labels, annotations or descriptions.
+    /// Whether the export lists allocations, which have no labels, annotations or descriptions.
     pub(crate) lacks_details: bool,
 }
 
-/// The state that an export shows.
+/// Identifies the state that an export shows: its cluster, revision and time.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ExportStamp {
-    /// A node of 0.5.0 or older does not report it to a tenant.
+    /// The ID of the exporting cluster. `None` if the node did not report it to the tenant, as nodes of 0.5.0 or older
+    /// do not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cluster: Option<Hex128>,
-    /// That of its first page.
+    /// The revision of the export's first page.
     pub(crate) revision: u64,
-    /// When it began, by the client's clock.
+    /// When the export began, by the client's clock.
     pub(crate) time: Time,
-    /// It has only the rows that matched a filter.
+    /// Whether the export has only the rows that matched a filter.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) filtered: bool,
 }
@@ -97,20 +102,20 @@ pub(crate) struct ExportStamp {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct TerraformResource {
-    /// Identifies its state through all versions.
+    /// The ID of the resource's state, which is the same in all versions of that state.
     pub(crate) lineage: Option<String>,
-    /// The version of its state.
+    /// The version number of the resource's state.
     pub(crate) serial: Option<u64>,
-    /// When its pool or tenant was created.
+    /// When the resource's pool or tenant was created.
     pub(crate) created_at: Option<Time>,
-    /// How its claim got a pool.
+    /// The `nodeBlock` with which the resource's claim got its pool, if any.
     pub(crate) node_block: Option<NodeBlock>,
-    /// A pool has this list if its provider knows VLANs.
+    /// The VLAN ranges of a pool's resource. `None` if the provider that wrote the state does not know VLANs.
     pub(crate) vlan_ranges: Option<Vec<String>>,
 }
 
 impl Origin {
-    /// A holder, as its file states it.
+    /// The origin of a fact that names its holder and states the claim's own fields.
     pub(crate) fn new(source: SourceLine) -> Self {
         Self {
             source,
@@ -148,7 +153,7 @@ impl Origin {
         self.naming == Naming::Incidental
     }
 
-    /// The holder of such a range is the DHCP server.
+    /// Whether the fact is a range that a DHCP server leases. The server counts as the range's holder.
     pub(crate) fn is_dynamic_range(&self) -> bool {
         self.is_dynamic && self.names_holder()
     }
@@ -179,7 +184,7 @@ impl SourceLine {
         }
     }
 
-    /// The file and the line.
+    /// Formats the location for messages, such as "hosts.csv, line 7".
     pub(crate) fn at(&self) -> String {
         match self.line {
             0 => self.file.to_string(),
@@ -187,7 +192,7 @@ impl SourceLine {
         }
     }
 
-    /// The same as [`Self::at`], without the file if a message has named it for another row.
+    /// Like [`Self::at`], but omits the file if it is that of `other`, which the message has already named.
     pub(crate) fn at_beside(&self, other: &Self) -> String {
         if self.file == other.file && self.line > 0 {
             format!("{} {}", self.unit, self.line)

@@ -22,13 +22,14 @@ pub(crate) struct MergedHost {
     pub(crate) address: Address,
     pub(crate) at: Location,
     pub(crate) sources: BTreeSet<HostSource>,
-    /// It has a reservation, or a record that came from a claim. So it is no client of a dynamic range.
+    /// Whether the host has a DHCP reservation, or a DNS record that was published from a claim. Such a host is not a
+    /// client of a dynamic range.
     pub(crate) is_fixed: bool,
-    /// What to call its claim; may be empty or invalid.
+    /// The name for the host's claim; may be empty or invalid.
     pub(crate) name: String,
-    /// The names that its claim could have as its DNS name, the best first.
+    /// The candidates for the DNS name of the host's claim, the best first.
     pub(crate) dns_names: Vec<String>,
-    /// The names of its statements, other than `name`.
+    /// The names other than `name` that the files have for this address.
     pub(crate) other_names: Vec<String>,
     pub(crate) mac: Option<String>,
     pub(crate) note: String,
@@ -56,7 +57,8 @@ impl MergedHost {
         })
     }
 
-    /// The host as evidence. A server knows no claim's name or owner, so it never names the holder.
+    /// Converts the host into a fixed host or a sighting. A DNS or DHCP server knows no claim's name or owner, so the
+    /// fact never names the holder.
     pub(crate) fn into_fact(self, space: &Name) -> Fact {
         let (names, block) = (BlockNames::new(&self.name), Prefix::single(self.address));
         let details = Details {
@@ -85,15 +87,15 @@ impl MergedHost {
     }
 }
 
-/// The addresses of each name in one family, by the kind of statement.
+/// The addresses that a name has, keyed by the kind of statement, the lowercase name and the address family.
 type AddressesByName = HashMap<(HostSource, String, Family), BTreeSet<Address>>;
 
-/// In the order of addresses.
+/// Merges all statements about each address into one host. Returns the hosts in address order.
 pub(crate) fn merge_hosts(facts: &ServerFacts) -> Vec<MergedHost> {
     merge_hosts_if(facts, |_| true)
 }
 
-/// The same for some of the statements.
+/// Merges the statements that `is_wanted` accepts into one host per address, in address order.
 pub(crate) fn merge_hosts_if(
     facts: &ServerFacts,
     is_wanted: impl Fn(&HostFact) -> bool,
@@ -167,7 +169,8 @@ fn dns_names(
         };
         let is_usable = match fact.source {
             HostSource::AddressRecord => !is_zone(&name),
-            // A zone of the import decides which of its names exist.
+            // Use a DHCP reservation's name only if it has no address record and lies in no imported zone, because an
+            // imported zone decides which of its names exist.
             HostSource::Reservation => {
                 count(HostSource::AddressRecord, &name) == 0
                     && !name_and_parent_domains(&name).any(is_zone)

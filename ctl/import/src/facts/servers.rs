@@ -16,15 +16,15 @@ use super::{Addresses, Fact, Host, Network, ReservedFor, Subject, Subnet};
 pub(crate) struct ServerFacts {
     pub(crate) subnets: Vec<SubnetFact>,
     pub(crate) hosts: Vec<(Address, HostFact)>,
-    /// Hosts of dhcpd whose address is a DNS name.
+    /// The hosts of dhcpd whose address is given as a DNS name, each with that name.
     pub(crate) unresolved: Vec<(String, HostFact)>,
     /// The names of the zones that have an SOA record.
     pub(crate) zones: Vec<String>,
     /// Every address in a DHCP server's main file, as the scanner finds them.
     pub(crate) mentions: Vec<(Address, Location)>,
-    /// The lines after which `ipamctl publish` wrote a file.
+    /// The marker lines of `ipamctl publish`. Everything after such a line in its file was written by the publisher.
     pub(crate) markers: Vec<Location>,
-    /// The DHCP ranges from which `ipamctl publish` has cut addresses.
+    /// The DHCP ranges as they were before `ipamctl publish` cut addresses out of them.
     pub(crate) whole_ranges: Vec<Range>,
 
     pub(crate) remarks: Vec<String>,
@@ -34,16 +34,16 @@ pub(crate) struct ServerFacts {
 pub(crate) struct SubnetFact {
     pub(crate) at: Location,
     pub(crate) prefix: Prefix,
-    /// If the file gives no mask, `prefix` is only the smallest block around the ranges.
+    /// Whether the file gives the subnet's mask. If not, `prefix` is only the smallest block around the ranges.
     pub(crate) has_mask: bool,
-    /// Its pool's; may be empty or invalid.
+    /// The name for the subnet's pool; may be empty or invalid.
     pub(crate) name: String,
     pub(crate) description: String,
     /// The dynamic ranges.
     pub(crate) ranges: Vec<Range>,
-    /// Addresses that are set aside.
+    /// The addresses that are excluded from DHCP, which the import reserves.
     pub(crate) reserved: Vec<Range>,
-    /// Its own and inherited options.
+    /// The subnet's DHCP options, including those that it inherits.
     pub(crate) options: DhcpOptions,
 }
 
@@ -51,20 +51,20 @@ pub(crate) struct SubnetFact {
 pub(crate) struct HostFact {
     pub(crate) at: Location,
     pub(crate) source: HostSource,
-    /// As full as the file gives it, without a trailing dot; may be empty or invalid.
+    /// The host's name, with a domain if the file gives one, and without a trailing dot; may be empty or invalid.
     pub(crate) name: String,
     pub(crate) mac: Option<String>,
     pub(crate) note: String,
 }
 
-/// The kind of statement that names a host. The earlier kinds say more about it.
+/// The kind of statement that names a host. The variants that say the most about a host come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum HostSource {
     Reservation,
     AddressRecord,
     PointerRecord,
     Lease,
-    /// A router or a next hop in an option.
+    /// A router or a next hop in a DHCP option.
     Router,
 }
 
@@ -120,7 +120,8 @@ impl ServerFacts {
         });
     }
 
-    /// The same without other names. Fails if a host remains without an address.
+    /// Resolves the names of the `unresolved` hosts from the zone files alone. Fails if a host remains without an
+    /// address.
     pub(crate) fn resolve_all_names(&mut self) -> Result<(), String> {
         self.resolve_names(std::iter::empty());
         self.unresolved.first().map_or(Ok(()), |(name, fact)| {
@@ -131,7 +132,8 @@ impl ServerFacts {
         })
     }
 
-    /// A reservation is a fixed host, and so is a record that came from a claim.
+    /// Returns `FixedHost` for a DHCP reservation and for a DNS record that was published from a claim, and `Sighting`
+    /// for any other statement.
     pub(crate) fn authority(&self, host: &HostFact) -> Authority {
         match host.source {
             HostSource::Reservation => Authority::FixedHost,
@@ -144,7 +146,8 @@ impl ServerFacts {
         }
     }
 
-    /// A pool has one gateway, but every router must keep its address.
+    /// Adds the routers and next hops of a DHCP option as hosts. A pool reserves only one gateway, but every router
+    /// must keep its address.
     pub(crate) fn add_routers(&mut self, at: &Location, code: OptionCode, value: &OptionValue) {
         let addresses = match value {
             OptionValue::Addresses(all) if code == OptionCode::Routers => all.clone(),
@@ -171,7 +174,8 @@ impl SubnetFact {
         }
     }
 
-    /// Its network. An import sets the gateway later, with the other options.
+    /// Returns the subnet as a network fact. An import passes no `gateway`, because it sets the gateway later with the
+    /// other options.
     pub(crate) fn network(&self, space: &Name, row: usize, gateway: Option<Address>) -> Fact {
         let mut details = Details {
             description: self.description.clone(),
@@ -193,7 +197,7 @@ impl SubnetFact {
         Fact::new(origin, Subject::Network(Network::Subnet(Box::new(subnet))))
     }
 
-    /// A subnet of one address stands for the server's own interface.
+    /// Returns a host fact if the subnet is a single address, which stands for the DHCP server's own interface.
     pub(crate) fn interface(&self, space: &Name, row: usize) -> Option<Fact> {
         let (names, block) = (
             BlockNames::default(),
@@ -244,7 +248,7 @@ impl SubnetFact {
         }
     }
 
-    /// Sets addresses aside, and takes them out of the dynamic ranges.
+    /// Adds addresses to `reserved`, and takes them out of the dynamic ranges.
     pub(crate) fn reserve(&mut self, addresses: &[Range]) {
         self.reserved = Range::coalesce(self.reserved.iter().chain(addresses).copied());
         let rest = self
@@ -254,7 +258,7 @@ impl SubnetFact {
         self.ranges = rest.collect();
     }
 
-    /// The first router.
+    /// The first address of the subnet's option `routers`.
     pub(crate) fn gateway(&self) -> Option<Address> {
         match self.options.get(&OptionCode::Routers)? {
             OptionValue::Addresses(all) => all.first().map(|it| (*it).into()),

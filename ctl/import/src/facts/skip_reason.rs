@@ -1,49 +1,50 @@
 //! The reasons for leaving out a row or an address that later stages act on.
 
-/// Why a row or an address is not imported. If several cells have one address, the last of their variants counts.
+/// Why a row or an address is not imported. If several cells have the same address and different reasons, the variant
+/// that is declared last counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SkipReason {
     /// A netmask, or a loopback or multicast address.
     MaskOrSpecial,
-    /// It is in a column of name servers or the like.
+    /// The address is in a column of name servers or similar references.
     Reference,
-    /// A network in any text.
+    /// A network in free text, where it may be a route or an access list.
     NetworkInText,
-    /// `--column` says that its column has no addresses.
+    /// `--column` tells the import to ignore the address's column.
     IgnoredByFlag,
-    /// The mapping leaves out its table, row or column.
+    /// The mapping leaves out the address's table, row or column.
     Unmapped,
-    /// A reader leaves out that part of its file.
+    /// The address is in a part of the file that its reader leaves out, such as a route.
     LeftOut,
-    /// A text calls it a broadcast address.
+    /// Free text calls the address a broadcast address.
     Broadcast,
-    /// It is in a comment of the file.
+    /// The address is in a comment of the file.
     Comment,
-    /// A scan was asked to probe it.
+    /// The address is only the target that a network scan was asked to probe.
     ScanTarget,
-    /// Its row does not show it in use.
+    /// The address's row does not show that the address is in use.
     Unused,
-    /// No pool has it.
+    /// No pool contains the address.
     NoPool,
-    /// An ARP table or a scan has no answer from it.
+    /// An ARP table or a scan shows that the address did not respond.
     NoResponse,
-    /// Its row or statement is about something else.
+    /// The address is only mentioned in a row or statement about something else.
     Mentioned,
-    /// It only shows where its network begins or ends.
+    /// The address only shows where its network begins or ends.
     NetworkBounds,
-    /// Other rows hold all its addresses.
+    /// Other rows hold all of the addresses.
     Covered,
     /// The row is above the first table.
     OutsideTable,
     /// The row has only text.
     NoAddress,
-    /// The row has only an address.
+    /// The row has only an address, and nothing that suggests a holder.
     NoHolder,
-    /// Its pool reserves it as the gateway.
+    /// The pool reserves the address as its gateway.
     PoolGateway,
-    /// Its pool reserves it as the network address.
+    /// The pool reserves the address as its network address.
     PoolNetwork,
-    /// Its pool reserves it as the broadcast address.
+    /// The pool reserves the address as its broadcast address.
     PoolBroadcast,
 }
 

@@ -12,7 +12,7 @@ use crate::text::address::{self, AddressItem, AddressSpan};
 use crate::text::bounds::{covers_whole_network, is_first_or_last_host};
 use crate::text::words::heading_has_any_word;
 
-/// The number of columns of networks that are compared with each other.
+/// Maximum number of network columns that `find_parent_columns` compares with each other.
 const NETWORK_COLUMNS_MAX: usize = 8;
 
 impl ClassifiedColumns {
@@ -64,13 +64,15 @@ impl ClassifiedColumns {
                 let is_inside = block.contains(span.smallest_enclosing_block());
                 Some(is_inside && covers_whole_network(span, block, is_in_row))
             });
-            // `Core 1` and `Core 2` are two routers.
+            // Headings that differ only in a number, such as `Core 1` and `Core 2`, name two routers and not the ends
+            // of a range.
             let stem = |at: usize| grid.headings[at].trim_end_matches(char::is_numeric);
             let are_peers =
                 stem(first) == stem(last) && grid.headings[first] != grid.headings[last];
             !are_peers && verdicts.next() == Some(true) && verdicts.all(|it| it)
         };
-        // The two hosts of a link are its bounds too.
+        // Stop if all networks are point-to-point links, such as /30s. The two hosts of a link are its first and last
+        // usable addresses, and must not be taken for mere bounds.
         let mut blocks = rows.iter().filter_map(|row| network(row, networks));
         if blocks.all(|it| it.length() + 2 >= it.family().bits()) {
             return;
@@ -104,7 +106,8 @@ impl ClassifiedColumns {
             let cells = rows
                 .iter()
                 .map(|row| (network(row, networks), *row.get(at).unwrap_or(&"")));
-            // `First host` beside `Last host / Gateway`.
+            // An unpaired end of a range that always has its network's first or last host is only a reference, as with
+            // `First host` next to `Last host / Gateway`.
             let is_bound = |row: &Vec<&str>| {
                 network(row, networks)
                     .zip(item(row, at))
@@ -185,7 +188,8 @@ impl ClassifiedColumns {
                         _ => {}
                     }
                 }
-                // In a list of hosts in VLAN 30, every fourth address looks like a /30.
+                // Small networks among hosts may be chance: in a list of hosts with a column for VLAN 30, every fourth
+                // address looks like a /30.
                 let may_be_chance = has_host && sizes.iter().all(|bits| *bits < 4);
                 rows.len() > 2
                     && rows.len() - sizes.len() <= (rows.len() / 4).max(1)
@@ -199,7 +203,8 @@ impl ClassifiedColumns {
     }
 }
 
-/// Whether the cells of a column have just the two ends of each network, in one row or in two. Each comes with its row's network.
+/// Whether a column has exactly the two ends of each network, in one row or in two. `cells` yields each cell with the
+/// network of its row.
 fn has_both_bounds<'a>(cells: impl Iterator<Item = (Option<Prefix>, &'a str)>) -> bool {
     let (mut ends, mut block) = (BTreeMap::<_, BTreeSet<_>>::new(), None);
     for (network, cell) in cells {

@@ -25,7 +25,7 @@ pub(crate) struct ClassifiedColumn {
     pub(crate) meaning: ColumnMeaning,
     pub(crate) basis: ClassificationBasis,
     pub(crate) heading: String,
-    /// The field that `--column` gives it.
+    /// The field that `--column` sets for this column, if any.
     pub(crate) stated: Option<Field>,
     pub(crate) content: ColumnStatistics,
 }
@@ -34,23 +34,24 @@ pub(crate) struct ClassifiedColumn {
 #[derive(Debug, Default)]
 pub(crate) struct ClassifiedColumns {
     pub(crate) columns: Vec<ClassifiedColumn>,
-    /// The columns with the first and the last address of each range.
+    /// The pairs of columns that have the first and the last address of a range.
     pub(crate) pairs: Vec<(usize, usize)>,
 
-    /// The column of addresses that are networks, with the masks beside them.
+    /// The index of the address column whose cells are mostly networks, when read with the column of masks.
     pub(crate) networks: Option<usize>,
-    /// No known heading is for addresses, so the others are probably unknown too.
+    /// Whether the table lacks a known heading for addresses, which suggests that its other headings are unknown too.
     pub(crate) has_unknown_headings: bool,
 }
 
 impl ClassifiedColumns {
-    /// `stated` has the field of `--column` for each column.
+    /// Classifies the columns of a table. `stated` has the field that `--column` sets for each column, if any.
     pub(crate) fn classify(grid: &ImportTable, stated: &[Option<&str>]) -> Self {
         let mut columns = Self::guess(grid, stated);
         if stated.iter().all(Option::is_none) {
             return columns;
         }
-        // A flag takes a meaning from another column only by giving it to its own.
+        // Guess again without the flags, and restore each meaning that was lost. A `--column` flag may take a meaning
+        // from another column only by giving that meaning to its own column.
         let plain = Self::guess(grid, &[]);
         columns.has_unknown_headings |= plain.has_unknown_headings;
         for (at, guessed) in plain.columns.into_iter().enumerate() {
@@ -84,7 +85,8 @@ impl ClassifiedColumns {
         let is_table = !matches!(grid.origin, TableSource::Title | TableSource::FreeText);
         if is_table {
             let has_addresses = columns.columns.iter().any(|one| one.content.addresses > 0);
-            // If each of several rows has another network, a number under `Host` is a count.
+            // Numbers under `Host` can be last octets only if the rows share their networks. If each of several rows
+            // has a different network, such a number is a count of hosts.
             let has_networks = columns.columns.iter().any(|one| {
                 one.meaning == ColumnMeaning::Network && one.content.distinct < grid.len().max(3)
             }) && !columns.has_column_meaning(&ColumnMeaning::Address);
@@ -128,7 +130,7 @@ impl ClassifiedColumns {
         (0..self.columns.len()).filter(|at| meanings.contains(&self.columns[*at].meaning))
     }
 
-    /// Pairs the other ends of ranges, in the order of their columns.
+    /// Pairs the columns of first and last addresses that are still unpaired, from left to right.
     fn pair_range_columns(&mut self) {
         let [mut firsts, lasts, mut addresses] = [
             ColumnMeaning::First,
@@ -141,7 +143,8 @@ impl ClassifiedColumns {
             all.into_iter()
         });
         for last in lasts {
-            // "Moved to" beside a column of addresses is no end of a range.
+            // Pair a last address with a plain address column only if a known heading or a flag marks it as the last. A
+            // guess is not enough: "Moved to" next to an address column does not end a range.
             let is_sure = self.columns[last].basis != ClassificationBasis::Content;
             match firsts.next().or_else(|| addresses.find(|_| is_sure)) {
                 Some(first) => {
@@ -183,7 +186,8 @@ impl ClassifiedColumns {
         if self.has_column_meaning(&ColumnMeaning::Address) || !self.pairs.is_empty() {
             return;
         }
-        // Beside a list of networks, addresses are properties of the networks.
+        // In a list of networks, a column of addresses is usually a property of each network. So choose it only if it
+        // has more distinct values than there are networks.
         let networks = self.indexes_with(&[ColumnMeaning::Network]).next();
         let networks = networks.map_or(0, |at| self.columns[at].content.distinct);
         self.assign_best_candidate(ColumnMeaning::Address, |one| {
@@ -198,7 +202,8 @@ impl ClassifiedColumns {
             ColumnMeaning::Gateway,
             ColumnMeaning::Reference,
         ];
-        // The name servers in a configuration are not its hosts.
+        // As a last resort, take the addresses from a column with another meaning. In a list of objects, stop before
+        // the references, because the name servers in a configuration are not its hosts.
         let count = if *origin == TableSource::Objects {
             2
         } else {
@@ -215,7 +220,8 @@ impl ClassifiedColumns {
         }
     }
 
-    /// If `IPv4 Host` has the addresses of the rows, so has `IPv6 Host`.
+    /// Makes the other address family's column an address column too: if `IPv4 Host` has the rows' addresses, so does
+    /// `IPv6 Host`.
     fn choose_other_family_column(&mut self) {
         let Some(chosen) = self.indexes_with(&[ColumnMeaning::Address]).next() else {
             return;
@@ -231,7 +237,8 @@ impl ClassifiedColumns {
         });
     }
 
-    /// Gives a meaning to the candidate with private addresses and the most different ones.
+    /// Gives `meaning` to the best candidate column. Columns with private addresses win, and then the column with the
+    /// most distinct values.
     fn assign_best_candidate(
         &mut self,
         meaning: ColumnMeaning,
@@ -262,7 +269,8 @@ impl ClassifiedColumns {
         }
     }
 
-    /// Rows with hosts may be appended later.
+    /// Keeps an empty column with a known address heading as an address column, because rows with hosts may be appended
+    /// later.
     fn keep_empty_address_columns(&mut self) {
         if !self.pairs.is_empty() || self.has_column_meaning(&ColumnMeaning::Mask) {
             return;
@@ -294,7 +302,8 @@ impl ClassifiedColumn {
                 Some(ColumnMeaning::Ignored)
             }
             (TableSource::HostsOrLeases, None) => Some(ColumnMeaning::Label(heading.clone())),
-            // Nautobot's word for a routing domain. In a list of pods it is Kubernetes' word.
+            // `Namespace` is Nautobot's word for a routing domain, so it means the space. The exception is a list of
+            // pods, where it is a Kubernetes namespace.
             (_, None)
                 if word_list_contains(
                     "namespace namespacename parentnamespacename",
@@ -334,14 +343,15 @@ impl ClassifiedColumn {
         self.basis != ClassificationBasis::Content && own.contains(&self.meaning)
     }
 
-    /// Changes the meaning if the content contradicts the heading, or says more.
+    /// Changes the column's meaning if its cells contradict the heading, or are more specific than the heading.
     fn reclassify_by_content(&mut self, has_networks: bool) {
         let (content, heading) = (&self.content, self.heading.as_str());
         if self.basis == ClassificationBasis::Flag {
             return;
         }
         if content.cells == 0 {
-            // An empty column must not keep another one from being chosen for the addresses.
+            // Ignore an empty address column, so that it does not keep another column from being chosen for the
+            // addresses.
             if self.is_primary_by_heading() || self.meaning == ColumnMeaning::Last {
                 self.set_guessed_meaning(ColumnMeaning::Ignored);
             }
@@ -361,7 +371,8 @@ impl ClassifiedColumn {
             ColumnMeaning::Address if has_lengths && normalize_heading(heading) == "cidr" => {
                 ColumnMeaning::Mask
             }
-            // The last octets of hosts, and of the ends of a range.
+            // Small numbers under a heading such as `Host` are the last octets of hosts. The next arm does the same for
+            // the ends of a range.
             ColumnMeaning::Name | ColumnMeaning::Unknown
                 if has_octets
                     && has_networks
@@ -387,7 +398,7 @@ impl ClassifiedColumn {
                 ColumnMeaning::Reference
             }
             ColumnMeaning::Ignored if has_addresses => ColumnMeaning::Other,
-            // The names of routers.
+            // A gateway column with only words has the names of routers, not their addresses.
             ColumnMeaning::Gateway if content.has_only_words() => ColumnMeaning::Unknown,
             ColumnMeaning::Unknown if has_addresses => match guess_heading_meaning(heading) {
                 ColumnMeaning::Reference => ColumnMeaning::Reference,
@@ -415,7 +426,8 @@ impl ClassifiedColumn {
             ColumnMeaning::Unknown if content.is_majority(content.macs) => {
                 ColumnMeaning::Label("mac".to_owned())
             }
-            // phpIPAM's word for the state. Elsewhere it is a VLAN or a keyword.
+            // `Tag` is phpIPAM's heading for the state. Other systems use it for a VLAN or a keyword, so the cells must
+            // be status words.
             ColumnMeaning::Unknown
                 if normalize_heading(heading) == "tag" && content.is_majority(content.states) =>
             {

@@ -16,7 +16,7 @@ use crate::mapping::{ColumnMapping, InUse, TableFormat, TableMapping};
 use crate::text::status_words::says_only_dynamic;
 use crate::text::words::{heading_has_any_word, normalize_heading};
 
-/// The mapping of a table, without its place.
+/// Proposes the mapping of a table's columns. The caller adds where the table is in its sheet.
 pub(crate) fn propose_columns(
     grid: &ImportTable,
     flags: &mut ColumnFlags<'_>,
@@ -35,7 +35,8 @@ pub(crate) fn propose_columns(
             meaning: column.meaning.clone(),
             usage: classified.usage(column, grid),
         }),
-        // Under such a heading, a range is in use even if it fills its network.
+        // A column is literal if `--column` sets it, or if its heading, such as `DHCP`, says that a range is in use
+        // even if the range fills its network.
         is_literal: column
             .stated
             .as_ref()
@@ -80,7 +81,8 @@ pub(crate) fn propose_columns(
         };
         mapping.columns[first].is_literal |=
             usage == Usage::Own && says_in_use(&classified.columns[first], grid);
-        // Two flags that disagree are refused later.
+        // Give the last column the pair's usage, unless `--column` states a usage of its own. Two flags that disagree
+        // are refused later.
         if stated[last].is_none_or(|it| it == "last") {
             mapping.columns[last].field.usage = usage;
         }
@@ -120,7 +122,8 @@ pub(crate) fn propose_columns(
 impl ClassifiedColumns {
     fn usage(&self, column: &ClassifiedColumn, grid: &ImportTable) -> Usage {
         use ColumnMeaning::{First, Last, Other, Reserved};
-        // A row whose own addresses are the range may be a group of hosts, whatever the heading says.
+        // Treat a range as a DHCP range only if another column has the row's own network or address. If the range is
+        // what the row is about, it may be a group of hosts, whatever the heading says.
         let is_property = || {
             self.indexes_with(&[ColumnMeaning::Network, ColumnMeaning::Address])
                 .next()
@@ -152,7 +155,8 @@ impl ClassifiedColumns {
             .columns
             .iter()
             .filter(|it| it.basis != ClassificationBasis::Content);
-        // In another language, a word that every row has may say that they are in use.
+        // If no address heading is known, the table may be in another language, and a word that every row has may mean
+        // "in use". So count all rows as in use.
         let is_in_every_row = |it: &ClassifiedColumn| {
             it.meaning == ColumnMeaning::Unknown && it.content.is_uninformative()
         };
@@ -168,7 +172,8 @@ impl ClassifiedColumns {
     }
 
     fn format(&self, grid: &ImportTable, stated: &[Option<&str>]) -> TableFormat {
-        // Infoblox and others call the length `cidr`.
+        // A heading `cidr` suggests ipamd's format only if the column has blocks. Infoblox and others use that heading
+        // for the prefix length.
         let has_blocks =
             self.columns
                 .iter()
@@ -200,7 +205,8 @@ impl ClassifiedColumns {
         }
     }
 
-    /// Of several columns with one field, a stated one counts first, or else the leftmost.
+    /// Marks the columns that only serve as a fallback for another column with the same field. A column that `--column`
+    /// sets has priority, and otherwise the leftmost.
     fn mark_fallbacks(&self, mapped: &mut [ColumnMapping]) -> Result<(), String> {
         let mut firsts = HashMap::new();
         let (stated, guessed): (Vec<_>, Vec<_>) = self
@@ -211,7 +217,8 @@ impl ClassifiedColumns {
         for (at, column) in stated.into_iter().chain(guessed) {
             let (first_at, first) = *firsts.entry(&column.meaning).or_insert((at, column));
             let is_overruled = first.stated.is_some() && column.stated.is_none();
-            // Without either of them, two routing domains could become one.
+            // Refuse to choose between two columns of spaces, because dropping either could merge two routing domains
+            // into one.
             if is_overruled
                 && at < first_at
                 && column.meaning == ColumnMeaning::Space
@@ -234,7 +241,7 @@ fn says_in_use(column: &ClassifiedColumn, grid: &ImportTable) -> bool {
     heading_has_any_word(&column.heading, RESERVED_RANGE_KEYWORDS) || grid.has_heading_with("scope")
 }
 
-/// The networks of a routing table are only destinations.
+/// Whether the table is a routing table. Its networks are only destinations, so the import skips it.
 fn lists_routes(grid: &ImportTable) -> bool {
     grid.origin == TableSource::Sheet
         && grid.has_heading_with("nexthop")

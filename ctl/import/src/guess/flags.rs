@@ -1,4 +1,4 @@
-//! Finds the columns that `--column` refers to, and refuses a flag that reaches none.
+//! Finds the columns that `--column` refers to, and refuses a flag that matches no column.
 
 use std::collections::HashSet;
 
@@ -11,10 +11,12 @@ use crate::text::words::is_same_heading;
 #[derive(Debug)]
 pub(crate) struct ColumnFlags<'a> {
     stated: &'a [(String, String)],
-    /// A position means the columns without a heading, if any table has one there.
+    /// The positions, such as "column 3", at which some table has a column without a heading. A flag with such a
+    /// position refers only to the columns without a heading.
     unnamed: HashSet<String>,
     used: HashSet<usize>,
-    /// The current sheet is Markdown, whose paragraphs 0.5.0 called `column 1`.
+    /// Whether the current sheet is Markdown. Release 0.5.0 called its paragraphs `column 1`, and flags may still refer
+    /// to them in that way.
     pub(super) has_paragraphs: bool,
 }
 
@@ -34,11 +36,12 @@ impl<'a> ColumnFlags<'a> {
         }
     }
 
-    /// The stated field of each column.
+    /// Returns the field that `--column` sets for each column of a table, if any.
     pub(crate) fn of_table(&mut self, grid: &ImportTable) -> Vec<Option<&'a str>> {
         let stated = self.stated;
         let fields = (0..grid.headings.len()).map(|at| {
-            // `flag_name` compares all headings, and a sheet may have thousands.
+            // Return early if no flag can apply, because `flag_name` compares all headings, and a sheet may have
+            // thousands.
             if stated.is_empty() || grid.origin == TableSource::FreeText {
                 return None;
             }

@@ -19,7 +19,7 @@ pub(crate) fn column_flag_override<'a>(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TableStart {
     Headings(usize),
-    /// It has no headings.
+    /// The table has no headings, and begins with this row of data.
     Data(usize),
 }
 
@@ -38,12 +38,12 @@ pub(crate) fn find_table_start(
         .collect();
     let best = (0..head.len()).rev().max_by_key(|at| counts[*at]);
     let known = best.filter(|at| counts[*at] > 0).map(|best| {
-        // Other headings may come before the best, with rows of their own.
+        // Prefer earlier headings that have data rows of their own to the row with the most known headings.
         let above = data.iter().take_while(|at| **at < best);
         let mut earlier = above.filter_map(|at| (0..*at).rfind(|at| counts[*at] > 0));
         earlier.next().unwrap_or(best)
     });
-    // A network alone in its row may be a title.
+    // Prefer the first address row with several cells, because a network alone in its row may be a title.
     let first = data.iter().find(|at| filled(**at) > 1).or(data.first());
     let guessed = first.and_then(|first| {
         let texts = (0..*first).filter(|at| !data.contains(at));
@@ -56,7 +56,8 @@ pub(crate) fn find_table_start(
     };
     match (known, guessed) {
         (None, Some(at)) if head[at].cells.iter().any(is_mistyped) => Some(TableStart::Data(at)),
-        // A known word may be a title or a cell, and a table with unknown headings may come first.
+        // Prefer the guessed headings if the row with known words is only a title, or lies inside or below a table
+        // whose headings are unknown.
         (Some(known), Some(guessed)) if filled(guessed) > 1 + usize::from(counts[known] > 1) => {
             let above = data.iter().filter(|at| **at < known).count();
             let is_inside = above > 2 || (above > 0 && guessed < known && filled(guessed) > 2);
@@ -73,7 +74,8 @@ pub(crate) fn find_table_start(
     }
 }
 
-/// Whether some rows are rather text than a table: they have no known headings, and most rows with addresses only mention them.
+/// Whether the rows are prose and not a table: they have no known headings, and most rows with addresses only mention
+/// them in a longer text.
 pub(crate) fn is_prose(head: &[InputRow], stated: &[(String, String)]) -> bool {
     let mentions = |row: &&InputRow| {
         row.cells
@@ -87,7 +89,8 @@ pub(crate) fn is_prose(head: &[InputRow], stated: &[(String, String)]) -> bool {
     prose.len() > data.len() && score_column_split(head, stated).0 == 0
 }
 
-/// How well some rows are split: by their known headings, else by their cells that are addresses.
+/// Scores how well the rows were split into columns: first by the number of known headings, and without any, by the
+/// rows' address cells. Higher is better.
 pub(crate) fn score_column_split(head: &[InputRow], stated: &[(String, String)]) -> (usize, usize) {
     let known = head
         .iter()
@@ -109,7 +112,7 @@ pub(crate) fn score_column_split(head: &[InputRow], stated: &[(String, String)])
 /// Whether a row without addresses has the known headings of another table.
 pub(crate) fn is_header_row(cells: &[String], stated: &[(String, String)]) -> bool {
     let known = match count_known_headings(cells, stated) {
-        // Without one for addresses, it takes more to be sure.
+        // If the row has no known heading for addresses, require at least three other known headings.
         0 => Some(
             cells
                 .iter()
@@ -122,7 +125,8 @@ pub(crate) fn is_header_row(cells: &[String], stated: &[(String, String)]) -> bo
     known.is_some_and(|known| known > 1 && known * 2 > count_non_empty_cells(cells))
 }
 
-/// Whether a row without addresses could be unknown headings: it has only words, three or more unless one is for addresses.
+/// Whether a row without addresses could be a row of unknown headings: it has only words, at least three, or two if one
+/// is a known heading for addresses.
 pub(crate) fn may_be_unknown_header_row(cells: &[String]) -> bool {
     let is_word = |it: &String| it.is_empty() || it.starts_with(char::is_alphabetic) || it == "#";
     cells.iter().all(is_word)
@@ -133,7 +137,8 @@ pub(crate) fn count_non_empty_cells(cells: &[String]) -> usize {
     cells.iter().filter(|cell| !cell.is_empty()).count()
 }
 
-/// How many cells of a row are known headings; 0 unless one of them is for addresses, and no cell is an address.
+/// Counts the cells of a row that are known headings. Returns 0 if no heading is for addresses, or if a cell is itself
+/// an address.
 pub(crate) fn count_known_headings(cells: &[String], extra: &[(String, String)]) -> usize {
     let is_for_addresses = |cell: &String| {
         matches!(column_flag_override(cell, extra), Some("cidr" | "network"))

@@ -9,7 +9,8 @@ use crate::text::words::{heading_has_any_word, normalize_heading, word_list_cont
 const NAME_WORDS: &str = "name nom nombre nome naam navn namn nimi nazwa nazev nev nume nama isim имя название наименование назва 名称 名稱 名字 名前";
 const HOST_WORDS: &str = "host device client computer machine server node router equipment asset pc vm gerat rechner equipo dispositivo servidor maquina equipement appareil hote poste serveur ordinateur equipamento aparelho apparaat urzadzenie хост узел компьютер сервер устроиство оборудование 主机 主機 设备 設備 服务器 ホスト 機器";
 const NETWORK_WORDS: &str = "network subnet segment vlan lan netz red subred segmento reseau rede rete siec departamento departement сеть сети подсеть 网络 网段 子网";
-/// Words for something that a host or a network only has.
+/// Heading words for a property of a host or network, as in `User name`. Such a column is unlikely to have the row's
+/// own name.
 const PROPERTY_WORDS: &str = "user owner contact first last interface port type model vendor manufacturer os site location group domain id arn uuid url status benutzer typ usuario interfaz tipo utilisateur пользовател интерфеис тип 用户 姓名 接口 类型";
 
 /// Why a column may have the names, from the weakest reason to the strongest.
@@ -17,17 +18,17 @@ const PROPERTY_WORDS: &str = "user owner contact first last interface port type 
 enum NameEvidence {
     /// No heading is known, and no other column tells the rows apart.
     OnlyText,
-    /// `User name`
+    /// The heading names a property of the host or network, such as `User name`.
     NameOfProperty,
-    /// `Server or service`
+    /// The heading contains a word for a host or network, such as `Server or service`.
     MentionsSubject,
-    /// `Resource name`
+    /// The heading contains a word for "name", such as `Resource name`.
     MentionsName,
-    /// Domain names, or text in a column `Subnet`.
+    /// The cells are domain names, or text under a heading such as `Subnet`.
     Content,
-    /// `Equipo`
+    /// The whole heading is a word for a host or network, such as `Equipo`.
     Subject,
-    /// `Nom`, `Client name`
+    /// The heading means "name", alone or for the host or network, such as `Nom` or `Client name`.
     NameOfSubject,
     /// The known heading `Device`.
     Device,

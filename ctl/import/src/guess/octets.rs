@@ -21,7 +21,8 @@ use crate::text::words::{normalize_heading, word_list_contains};
 pub(super) struct LastOctetColumns<'a> {
     pub(super) sheet: &'a Sheet,
     pub(super) stated: &'a [(String, String)],
-    /// By the line of their headings. An empty list ends them.
+    /// The columns of last octets, keyed by the line of their headings. Each entry applies until the next, so an empty
+    /// list marks a table without such columns.
     by_line: BTreeMap<u64, Vec<usize>>,
 }
 
@@ -42,7 +43,8 @@ impl<'a> LastOctetColumns<'a> {
             !partial.is_empty() && !has_address_cell(&rows.cells(*at)) && !sheet.is_paragraph(*at)
         }) {
             let row = rows.row(at);
-            // An export has none, whatever its numbers look like.
+            // Skip a row that has last octets itself, and the headings of an export. An export has no last octets,
+            // whatever its numbers look like.
             if row.cells.iter().any(|it| is_partial_address(it)) || has_export_headings(&row.cells)
             {
                 continue;
@@ -65,7 +67,8 @@ impl<'a> LastOctetColumns<'a> {
                     })
                     .collect();
                 let mut columns = find_octet_columns(&row.cells, &below, stated);
-                // Under `Host`, numbers that are not in order count the hosts.
+                // Under the heading `Host`, numbers may be counts of hosts. Take them as last octets only if they are
+                // sorted, or if a row above or the sheet's name has a network.
                 columns.retain(|it| {
                     normalize_heading(&row.cells[*it]) != "host"
                         || below
@@ -117,7 +120,8 @@ impl<'a> LastOctetColumns<'a> {
             .any(is_partial_address)
     }
 
-    /// The rows of the sheet, with a known heading above whole addresses.
+    /// Returns the sheet's rows as the other guesses should see them: last octets become addresses of a placeholder
+    /// network, and their heading becomes `IP address`.
     pub(super) fn rows(&self) -> impl Iterator<Item = InputRow> {
         let placeholder = TableNetwork::in_text("10.0.0.x").expect("it is a network");
         (0..self.sheet.rows.len()).map(move |at| {
@@ -138,7 +142,8 @@ impl<'a> LastOctetColumns<'a> {
         })
     }
 
-    /// The network in the titles above the headings in `line`, or else in the sheet's name. A row of another table is no title.
+    /// Finds the network in the titles above the headings in `line`, or else in the sheet's name. Rows of another table
+    /// do not count as titles.
     pub(super) fn network_above(
         &self,
         line: u64,
@@ -156,7 +161,8 @@ impl<'a> LastOctetColumns<'a> {
             let networks = (0..)
                 .zip(&cells)
                 .filter_map(|(at, it)| Some((at, TableNetwork::in_text(it)?)));
-            // Tables that stand side by side may each have a title.
+            // Tables side by side may each have a title. So if the row has several networks, take only those in this
+            // table's columns.
             let is_shared = networks.clone().count() == 1;
             found.extend(
                 networks
@@ -187,7 +193,8 @@ fn is_heading_of_hosts(heading: &str, stated: &[(String, String)]) -> bool {
     }
 }
 
-/// None if another column has the addresses of the rows.
+/// Returns the columns that have last octets of hosts. The list is empty if another column has the rows' full
+/// addresses.
 fn find_octet_columns(
     headings: &[String],
     rows: &[InputRow],
@@ -202,7 +209,7 @@ fn find_octet_columns(
         None => known_heading_meaning(&headings[column]),
     };
     let (octets, others): (Vec<usize>, Vec<usize>) = (0..headings.len()).partition(|column| {
-        // A title may be in the same column.
+        // Ignore rows with a single cell, which may be a title in this column.
         let cells = rows
             .iter()
             .filter(|it| count_non_empty_cells(&it.cells) > 1)

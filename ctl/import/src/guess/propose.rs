@@ -14,7 +14,8 @@ use crate::mapping::sheet::{RowsByText, Sheet};
 use crate::mapping::{ColumnMapping, OPEN_END, RowAnchor, TableFormat, TableMapping};
 use crate::text::address::has_address_cell;
 
-/// The tables of a sheet. If it has no column of addresses, there are none besides its text.
+/// Finds the tables of a sheet. If the sheet has no column of addresses, the only table is that of its titles and
+/// paragraphs.
 pub(crate) fn find_tables(sheet: &Sheet, stated: &[(String, String)]) -> Vec<FoundTable> {
     let octets = LastOctetColumns::find(sheet, stated);
     let head: Vec<InputRow> = octets.rows().take(HEADING_SEARCH_ROWS).collect();
@@ -41,7 +42,7 @@ pub(crate) fn find_tables(sheet: &Sheet, stated: &[(String, String)]) -> Vec<Fou
             title.network = octets.network_above(line, columns, first == Some(line));
         }
     }
-    // Infoblox repeats a host's address in a row of its own, which must not take the place of the host's.
+    // Put Infoblox's `hostaddress` rows last. They repeat a host's address, and must not win over the host's own row.
     tables.sort_by_key(|it| matches!(&it.grid.origin, TableSource::Infoblox(kind) if kind.ends_with("hostaddress")));
     tables
 }
@@ -89,7 +90,8 @@ pub(crate) fn propose_for_sheet(
     let found = sheet.find_rows(texts.chain(titles.iter().flatten()));
     for ((mapping, table), titles) in mappings.iter_mut().zip(tables).zip(titles) {
         mapping.caption = titles.into_iter().find(|it| found.lines(it).len() == 1);
-        // Tables with equal headings, or side by side, may change places.
+        // Anchor the table at its unique title if tables have equal headings or stand side by side, because such tables
+        // may change places.
         if let (Some(anchor), Some(text), None) =
             (&mut mapping.anchor, &mapping.caption, table.title.line)
             && (found.lines(&anchor.text).len() > 1 || table.columns != (0..usize::MAX))
@@ -183,7 +185,8 @@ fn titles_above(sheet: &Sheet, table: &FoundTable) -> Vec<String> {
         .rev()
         .take(HEADING_SEARCH_ROWS);
     let is_set_apart = |row: usize| row == 0 || rows.line(row - 1) + 1 < rows.line(row);
-    // The first of the two rows or fewer between an empty row and the headings. Any other may be of the table above.
+    // Find where the title lines start: at most two rows between an empty row and the headings. Any other rows may
+    // belong to the table above.
     let block = above
         .clone()
         .take(2)
@@ -207,7 +210,8 @@ fn titles_above(sheet: &Sheet, table: &FoundTable) -> Vec<String> {
     titles
 }
 
-/// Gives the rows an open end, if the row below them can be told from them.
+/// Gives the table's rows an open end, so that rows can be appended. The end stays fixed if the row below the table has
+/// the same text as a row inside it.
 fn leave_room_for_rows(sheet: &Sheet, mapping: &mut TableMapping, found: &RowsByText) {
     if let Some(RowAnchor {
         row,

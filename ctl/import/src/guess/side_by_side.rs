@@ -32,13 +32,13 @@ enum ColumnKind {
 struct Column {
     kind: ColumnKind,
     written: String,
-    /// Without numbers, so that `IP 2` repeats `IP 1`.
+    /// The heading's letters only, so that `IP 2` counts as a repetition of `IP 1`.
     heading: String,
-    /// For each of the first rows.
+    /// The address, network or range in this column, for each of the table's first rows.
     items: Vec<Option<AddressItem>>,
 }
 
-/// Replaces each table with those that it consists of.
+/// Splits each table that consists of several tables side by side.
 pub(super) fn separate_tables(
     tables: Vec<FoundTable>,
     octets: &LastOctetColumns<'_>,
@@ -73,7 +73,7 @@ pub(super) fn separate_tables(
     separate
 }
 
-/// The first column of each table.
+/// Returns the first column of each of the tables that stand side by side in `grid`.
 fn table_starts(grid: &ImportTable) -> Vec<usize> {
     let rows: Vec<_> = (0..grid.len().min(HEADING_SEARCH_ROWS))
         .map(|row| grid.cells(row))
@@ -85,7 +85,8 @@ fn table_starts(grid: &ImportTable) -> Vec<usize> {
         .filter(|at| columns[*at].kind != ColumnKind::Gap)
         .collect();
     let gaps = filled.windows(2).map(|pair| pair[1] - pair[0] - 1);
-    // Cells that are merged across two columns leave an empty one after each.
+    // If most columns are followed by one empty column, the cells are merged across two columns. A gap then needs two
+    // empty columns to separate tables.
     let spacers = gaps.clone().filter(|gap| *gap == 1).count();
     let gap_min = 1 + usize::from(spacers > 2 && spacers * 2 > filled.len());
     let mut cuts = vec![0];
@@ -126,7 +127,8 @@ fn are_separate(left: &[Column], right: &[Column], all: &[Column]) -> bool {
             .collect::<Vec<_>>()
     };
     let is_same_layout = headings(left) == headings(right);
-    // `IPv6 Type` does not repeat `IPv4 Type`: both are about the host of their row.
+    // Across address families, require a heading that repeats exactly. `IPv6 Type` does not repeat `IPv4 Type`: both
+    // describe the same host.
     let really_repeats = |it: &Column| {
         (is_same_layout || it.kind == Name)
             && left.iter().any(|earlier| earlier.written == it.written)
@@ -137,7 +139,7 @@ fn are_separate(left: &[Column], right: &[Column], all: &[Column]) -> bool {
     {
         return false;
     }
-    // Hosts beside networks are one table if each row has its host's network.
+    // A column of hosts and a column of networks belong to one table if each row's network contains that row's host.
     let pairs = one
         .items
         .iter()
@@ -175,7 +177,8 @@ fn are_separate(left: &[Column], right: &[Column], all: &[Column]) -> bool {
             .any(|it| is_holder(it) && (has_gap || it.repeats(left)))
 }
 
-/// The tables in some columns. Their headings may be further down than those of the first table.
+/// Cuts `columns` out of a table, and splits the result into tables again. Their headings may be further down than
+/// those of the leftmost table.
 fn cut_out(
     table: &FoundTable,
     columns: Range<usize>,
@@ -205,7 +208,8 @@ fn cut_out(
     let head: Vec<InputRow> = rows.clone().take(HEADING_SEARCH_ROWS).collect();
     let start = match find_table_start(&head, stated) {
         Some(TableStart::Data(_)) if head[0].line == top => Some(TableStart::Headings(0)),
-        // Only known headings replace those of the sheet: any other row may be data that lacks an address.
+        // Keep the sheet's headings unless the row found further down has known headings. Any other row may be data
+        // that lacks an address.
         Some(TableStart::Headings(at))
             if head[0].line == top
                 && count_non_empty_cells(&head[0].cells) > 1

@@ -30,7 +30,7 @@ pub(crate) struct FoundTable {
 /// What the rows above a table say about its network.
 #[derive(Debug, Default)]
 pub(super) struct TableTitle {
-    /// The row that says nothing else, and so is of no table.
+    /// The line of the title, if that row only names the network and so belongs to no table.
     pub(super) line: Option<u64>,
     pub(super) network: Option<TableNetwork>,
     pub(super) pool: Vec<(Field, String)>,
@@ -39,12 +39,12 @@ pub(super) struct TableTitle {
 /// Divides rows into tables: a new one begins wherever headings appear.
 struct TableSplitter<'a> {
     octets: &'a LastOctetColumns<'a>,
-    /// The first has the text outside the tables, and the last is the current one.
+    /// The tables so far. The first collects the text outside all tables, and the last is the current table.
     tables: Vec<FoundTable>,
     ahead: VecDeque<InputRow>,
-    /// That of the next table.
+    /// The title that was found for the next table.
     title: Option<TableTitle>,
-    /// The table of each of Infoblox's kinds.
+    /// The index in `tables` for each kind of Infoblox object.
     kinds: BTreeMap<String, usize>,
     kind_column: usize,
     last_data_line: u64,
@@ -121,7 +121,7 @@ impl TableSplitter<'_> {
             && !is_underlined
             && self.title.is_none()
         {
-            // The headings of the next page.
+            // Skip headings that are only repeated, as at the top of a printed page.
             return;
         } else if !is_data
             && (is_underlined
@@ -139,7 +139,8 @@ impl TableSplitter<'_> {
             });
             self.begin_table(TableSource::Sheet, &headings, heading_line, title_line + 1);
         } else if self.current().grid.origin != TableSource::Sheet {
-            // The headings of another kind would misread it.
+            // Treat the row as text outside the tables, because the headings of the current Infoblox kind would misread
+            // it.
             table = Some(0);
         }
         let table = table.unwrap_or(self.tables.len() - 1);
@@ -199,8 +200,9 @@ impl TableSplitter<'_> {
                     || are_unknown()))
     }
 
-    /// A row with a network right above the headings of hosts, as phpIPAM's `10.0.0.0/24 - Office`. The title of a whole sheet must
-    /// have just that form: any other may name a network that is not meant as a pool.
+    /// Returns the title if the row has a network and is right above the headings of hosts, as phpIPAM's
+    /// `10.0.0.0/24 - Office`. The title of a whole sheet must have exactly that form, because any other title may name
+    /// a network that is not meant as a pool.
     fn title_of_hosts(&self, row: &InputRow) -> Option<TableTitle> {
         let (next, current) = (
             self.ahead
@@ -240,7 +242,7 @@ impl TableSplitter<'_> {
         (is_above_hosts && is_meant).then_some(title)
     }
 
-    /// A row between last octets that names the network of the next ones.
+    /// Returns the title if the row lies between rows of last octets, and names the network of the rows below it.
     fn title_of_octets(&self, row: &InputRow) -> Option<TableTitle> {
         let (octets, next) = (self.octets, self.ahead.front()?.line);
         if octets.columns_in(row.line).is_empty()
@@ -267,7 +269,7 @@ impl TableSplitter<'_> {
 }
 
 impl TableTitle {
-    /// The title in a row whose only address is a network, and the column of that.
+    /// Parses a row whose only address is a network as a title. Returns the title and the network's column.
     fn of_row(InputRow { line, cells }: &InputRow) -> Option<(Self, usize)> {
         let mut tokens = (0..)
             .zip(cells)
@@ -324,20 +326,21 @@ impl TableTitle {
 }
 
 impl ImportTable {
-    /// Whether `headings` and the `next` row with addresses belong to another table: its addresses are in other columns.
+    /// Whether `headings` and the `next` row with addresses begin another table, for example because their addresses
+    /// are in other columns than this table's.
     fn is_followed_by_other_table(
         &self,
         headings: &[String],
         next: Option<&[String]>,
         is_after_gap: bool,
     ) -> bool {
-        // Fewer cells right below headings are the titles of sections.
+        // A row right below the headings that has fewer cells than they do is the title of a section, not a new table.
         if self.len() == 0
             && count_non_empty_cells(headings) < count_non_empty_cells(&self.headings)
         {
             return false;
         }
-        // A table without addresses may follow directly, if it repeats a heading.
+        // If no row with addresses follows, the row begins a new table only if it repeats one of this table's headings.
         let Some(next) = next else {
             return headings
                 .iter()

@@ -11,9 +11,9 @@ use super::report::RowOutcome;
 use super::run::{ImportRun, PendingBatch};
 use crate::plan::step::RowRef;
 
-/// Batches in flight, so that the nodes process one while the next is read.
+/// Maximum number of batches in flight. With several, the nodes process one batch while the rows of the next are read.
 const BATCHES_IN_FLIGHT_MAX: usize = 4;
-/// A batch is sent before its body can exceed the server's limit of 1 MiB.
+/// Maximum size of the claims in a batch. It keeps the request's body below the server's limit of 1 MiB.
 const BATCH_BYTES_MAX: usize = 768 << 10;
 
 impl ImportRun<'_> {
@@ -23,7 +23,8 @@ impl ImportRun<'_> {
         claim: ClaimCreate,
         bytes: usize,
     ) -> Result<(), CliError> {
-        // A dry run cannot ask a pool that does not exist.
+        // A dry run creates no pools or classes, so the node cannot check a claim that needs a new one. Count the claim
+        // as created without sending it.
         let pool = claim.pool.as_ref().filter(|pool| pool.tenant.is_none());
         if pool.is_some_and(|pool| self.dry_run_pools.contains(&pool.name))
             || self.is_dry_run_class(claim.class.as_ref())
@@ -53,7 +54,7 @@ impl ImportRun<'_> {
         Ok(())
     }
 
-    /// Sends the pending claims as soon as another batch may be in flight.
+    /// Sends the pending claims as one batch. If too many batches are in flight, first waits for a response.
     async fn send_pending_batch(&mut self) -> Result<(), CliError> {
         let PendingBatch {
             locations, claims, ..

@@ -1,4 +1,5 @@
-//! Gives pools the DHCP ranges of sheets. It releases nothing, so claims that stand for a range stay until the user converts them.
+//! Adds the DHCP ranges of sheets to their pools. Nothing is released: if an earlier import recorded a range as claims,
+//! those claims stay until the user converts them.
 
 use api::views::Pool;
 use ctl_core::failure::CliError;
@@ -16,7 +17,8 @@ use crate::plan::step::RowRef;
 use crate::text::address::AddressSpan;
 
 impl ImportRun<'_> {
-    /// Returns whether the pool got the range. Otherwise its free addresses have to be claimed.
+    /// Adds a sheet's DHCP range to its pool, and returns whether the pool got the range. If not, the caller has to
+    /// claim the range's free addresses.
     pub(crate) async fn add_dhcp_range(
         &mut self,
         (source, range): &(SourceLine, Addresses),
@@ -60,7 +62,8 @@ impl ImportRun<'_> {
                 self.send_ranges(&pool, &missing).await?
             };
             if let Some(reason) = obstacle {
-                // Each has its own commands, so the limit on notes does not apply.
+                // Bypass the limit on the number of notes, because each of these notes may have its own commands for
+                // the user to run.
                 self.progress.note(&format!(
                     "{}: the DHCP range {span} is only claimed, because {reason}",
                     location.at()
@@ -85,7 +88,8 @@ impl ImportRun<'_> {
         Ok(true)
     }
 
-    /// The claims that have the names which an import gives the blocks of this range.
+    /// Returns the names of the claims that an earlier import made for the blocks of this range. They are recognized by
+    /// the names that an import gives such blocks.
     async fn claims_of_range(&self, range: &Addresses) -> Result<Vec<String>, CliError> {
         let block = range.span.smallest_enclosing_block().to_string();
         let held = self
@@ -97,7 +101,8 @@ impl ImportRun<'_> {
             let is_inside = AddressSpan::from(block)
                 .without(range.parts.iter().copied())
                 .is_empty();
-            // A host without a name is named in the same way.
+            // A host without a name is named like a block of an unnamed range, so leave out single addresses that may
+            // be hosts.
             let may_be_host = block.is_single()
                 && one.purpose != Purpose::Reservation
                 && range.names.written.is_empty();
@@ -112,7 +117,7 @@ impl ImportRun<'_> {
         Ok(own.collect())
     }
 
-    /// Returns the reason if the node refuses them.
+    /// Adds DHCP ranges to a pool. Returns the reason if the node refuses the edit.
     async fn send_ranges(
         &self,
         pool: &Pool,
@@ -133,7 +138,8 @@ impl ImportRun<'_> {
     }
 }
 
-/// An edit replaces all ranges of a pool, so it names each that the files have for it.
+/// Returns the commands that replace `claims` with a DHCP range. An edit replaces all ranges of a pool, so the command
+/// lists the pool's current ranges and every range that the files add.
 fn conversion_commands(
     pool: &Pool,
     space: &Name,

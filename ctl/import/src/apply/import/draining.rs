@@ -1,4 +1,5 @@
-//! Lets the draining pools that an import creates accept its rows. A draining pool refuses every row that is not from an export.
+//! Suspends the draining of pools that an import has created, so that they accept the import's rows. A draining pool
+//! refuses every row that is not from an export.
 
 use client::Client;
 use ctl_core::failure::CliError;

@@ -74,7 +74,8 @@ impl ImportRun<'_> {
                 && claim.description != existing.description;
             let note = has_note.then(|| ("description".to_owned(), claim.description.into()));
             let mut labels = claim.labels.0;
-            // A text may show another machine at the address, so it only fills gaps.
+            // Free text may show another machine at the address, so its labels only fill gaps and never replace the
+            // claim's.
             labels.retain(|key, _| {
                 !location.origin.has_incidental_name() || !existing.labels.0.contains_key(key)
             });
@@ -97,8 +98,8 @@ impl ImportRun<'_> {
             .await
     }
 
-    /// The claim that has the row's address, if another file has called the same host by its short or full name. With `--update`,
-    /// any name will do for a text.
+    /// Finds the existing claim at the row's address if both mean the same host: one has the host's short name, and the
+    /// other its full name. For a row of free text, any name matches, but only with `--update`.
     async fn find_same_host(
         &self,
         location: &RowRef,
@@ -124,8 +125,9 @@ impl ImportRun<'_> {
             .filter(|it| it.status.allocated_cidr.to_string() == location.cidr))
     }
 
-    /// Gives a claim the labels that it lacks, with a `patch` of other fields. If it contradicts one, it may be another host, so
-    /// nothing changes without `--update`.
+    /// Gives an existing claim the `labels` that it lacks, and applies the `patch` of other fields. If the row
+    /// contradicts a label or the description, the row may be about another host, so nothing changes without
+    /// `--update`.
     pub(super) async fn add_host_facts(
         &mut self,
         location: &RowRef,
@@ -162,7 +164,7 @@ impl ImportRun<'_> {
         }
     }
 
-    /// The existing claim, if the row contradicts it only in fields that `--update` changes.
+    /// Returns the existing claim, if the row contradicts it only in fields that `--update` changes.
     async fn find_updatable_claim(
         &self,
         claim: &ClaimCreate,
@@ -191,7 +193,9 @@ impl ImportRun<'_> {
         }
     }
 
-    /// A sheet's row may already exist under another name, or its name may belong to another host.
+    /// Retries a refused row of a sheet under another name: its claim may exist under the name from before the sheet
+    /// was corrected, or its name may belong to another host. Without such a name, tries to split an imported range
+    /// around the host.
     async fn retry_under_pre_edit_name(
         &mut self,
         location: &RowRef,
@@ -209,7 +213,7 @@ impl ImportRun<'_> {
             return self.record_refused_row(location, problem);
         };
         let is_unnamed = name.as_str() == default_claim_name(&location.cidr);
-        // The original name is kept as an annotation if it differs.
+        // Keep the row's original name in an annotation if it differs from the new name.
         if !is_unnamed {
             let annotations = &mut claim.annotations.0;
             let written = annotations.remove(ORIGINAL_NAME_ANNOTATION);
@@ -257,7 +261,8 @@ impl ImportRun<'_> {
         }
     }
 
-    /// The claim of that name, if there is one.
+    /// Fetches the claim with this name. Returns `None` if the node refuses the request, as it does for an unknown
+    /// name.
     async fn find_claim(&self, name: &Name) -> Result<Option<Claim>, CliError> {
         match self.client.claim_show(self.tenant, name).await {
             Ok(answer) => Ok(Some(answer.body)),
@@ -266,7 +271,8 @@ impl ImportRun<'_> {
         }
     }
 
-    /// Compares an existing claim with its row, which the node does not do.
+    /// Compares an existing claim with its row, and reports the differences, or applies them with `--update`. The node
+    /// does not compare these fields when a claim is repeated.
     pub(super) async fn compare_existing_claim(
         &mut self,
         location: &RowRef,
@@ -274,7 +280,8 @@ impl ImportRun<'_> {
         existing: &Claim,
     ) -> Result<(), CliError> {
         let mut patch = claim_merge_patch(location, request, existing);
-        // A row whose only label comes from its name says nothing about the other labels.
+        // If the row's only label is a DNS name derived from its name, the row says nothing about other labels, so the
+        // patch must not remove them.
         let has_only_name =
             location.origin.has_derived_name() && request.labels.0.keys().eq([DNS_NAME_LABEL]);
         if let Some(Value::Object(labels)) = patch.get_mut("labels") {
@@ -380,7 +387,8 @@ fn claim_merge_patch(
     patch
 }
 
-/// Whether the same claim holds the block under the name that an earlier version gave it, or any holder will do.
+/// Whether a refused row needs no claim: either its block is held under the name that an earlier version gave the
+/// claim, or the row is implied or from free text, so that any holder of its block is enough.
 fn is_already_imported(location: &RowRef, problem: &Problem) -> bool {
     let holder = location.exact_holder(problem);
     holder.is_some_and(|name| name.as_str() == location.matching.former_name)
@@ -400,7 +408,7 @@ fn pre_edit_name(location: &RowRef, problem: &Problem) -> Option<Name> {
         Code::AddressTaken => location
             .exact_holder(problem)
             .filter(|name| is_name_of_row(location, name.as_str())),
-        // The name belongs, or belonged, to another host.
+        // The name belongs, or belonged, to another host, so append the row's address to it.
         Code::ClaimMismatch => {
             Name::new(&(location.name.clone() + &address_suffix(&location.cidr))).ok()
         }

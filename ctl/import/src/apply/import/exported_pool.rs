@@ -1,7 +1,8 @@
 //! Creates an exported pool in a cluster that lacks `resolvedCidrs`, before state version 5.
 //!
-//! A child pool keeps the subnet and gateway that it inherited. After an edit or a change of the plan, a new child of the same parent
-//! gets other ones, so the request has to state them.
+//! A child pool keeps the subnet and gateway that it inherited when it was created. If the parent was edited or the
+//! address plan has changed since, a new child would inherit different values, so the request has to state the exported
+//! ones.
 
 use api::problem::Code;
 use api::requests::PoolCreate;
@@ -9,7 +10,8 @@ use api::views::{Pool, ResolvedCidr};
 use client::{Answer, Client, Error};
 use ipam_types::name::Name;
 
-/// Creates the pool, and states the networks that a dry run shows it would not inherit.
+/// Creates an exported pool. If a dry run shows that the pool would inherit another subnet or gateway than in the
+/// export, the request states the exported values.
 pub(crate) async fn create_exported_pool(
     client: &Client,
     tenant: &Name,
@@ -42,7 +44,8 @@ pub(crate) async fn create_exported_pool(
                 fill_subnet_and_gateway(&mut exact, &got.cidr.to_string(), subnet, Some(gateway));
             }
         }
-        // An earlier run may have stated them.
+        // The pool may exist because an earlier run created it with a stated subnet and gateway. If it matches the
+        // export, repeat that request.
         (Err(Error::Refused(problem)), Ok(name))
             if problem.known_code() == Some(Code::AlreadyExists) =>
         {
@@ -70,7 +73,8 @@ pub(crate) async fn create_exported_pool(
     client.pool_create(tenant, &exact).await
 }
 
-/// States the subnet and gateway of a listed block, or else of the pool. The row's own values take precedence.
+/// Sets the subnet and gateway on the request's entry for `cidr`, or on the pool itself if there is no such entry.
+/// Values that the request already has take precedence.
 fn fill_subnet_and_gateway(
     pool: &mut PoolCreate,
     cidr: &str,

@@ -1,4 +1,4 @@
-//! Claims the hosts of zone files and DHCP configurations, or amends the claims that they have.
+//! Claims the addresses of the hosts in zone files and DHCP configurations, or amends the hosts' existing claims.
 
 use ctl_core::failure::CliError;
 use ipam_types::command::Placement;
@@ -13,7 +13,8 @@ use crate::plan::server_hosts::{HostPlanner, HostStep, SpaceContent};
 use crate::plan::step::{ImportStep, RowRef};
 
 impl ImportRun<'_> {
-    /// Runs after all other rows, of which there were `row_count`. `has_row` tells whether one of those rows has an address.
+    /// Imports the hosts of zone files and DHCP configurations. Runs after all other rows, of which there were
+    /// `row_count`. `has_row` tells whether one of those rows lists a given address.
     pub(crate) async fn apply_host_facts(
         &mut self,
         mut facts: ServerFacts,

@@ -39,7 +39,7 @@ impl ImportRun<'_> {
         Ok(())
     }
 
-    /// Creates the classes and pools of the items so far.
+    /// Creates the classes and pools that the planner has collected since the last call.
     pub(crate) async fn apply_networks(&mut self) -> Result<(), CliError> {
         let mut steps = self.planner.finish_networks(&mut self.loader.pools);
         if self.vlans.is_none() && steps.iter().any(VlanPlan::concerns) {
@@ -60,7 +60,8 @@ impl ImportRun<'_> {
         Ok(())
     }
 
-    /// Ends the import, also if it has failed.
+    /// Ends the import, even a failed one: drains the suspended pools again, reserves the blocks of refused rows, and
+    /// prints the counts.
     pub(crate) async fn finish(mut self, outcome: Result<(), CliError>) -> Result<(), CliError> {
         let outcome = outcome
             .and(self.draining.resume().await)

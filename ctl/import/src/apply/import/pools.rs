@@ -38,7 +38,7 @@ impl ImportRun<'_> {
         Ok(())
     }
 
-    /// Whether the class exists only in a dry run.
+    /// Whether this dry run would have created the class, which the node therefore does not know.
     pub(super) fn is_dry_run_class(&self, class: Option<&String>) -> bool {
         class.is_some_and(|class| self.dry_run_classes.contains(class))
     }
@@ -105,12 +105,13 @@ impl ImportRun<'_> {
                 if self.is_dry_run_class(pool.carved_for.as_ref())
                     && problem.known_code() == Some(Code::ClassNotFound) => {}
             Err(client::Error::Refused(problem)) => {
-                // Its claims go to the pool around it.
+                // Forget the refused pool, so that its claims go to the enclosing pool.
                 self.loader.pools.remove_pending_pool(&pool.name);
                 if !location.origin.is_implied {
                     return self.record_refused_row(location, &problem);
                 }
-                // Its hosts go to the pool around it, or are refused themselves.
+                // No row asked for this pool, so only print a note. The pool's hosts go to the enclosing pool, or are
+                // refused themselves.
                 self.print_note(&format!(
                     "{}: pool {} is not created: {}",
                     location.at(),

@@ -26,7 +26,8 @@ use crate::text::sanitize_names::{REFUSED_ROW_LABEL, REFUSED_ROW_NAME_PREFIX};
 const RESERVATIONS_PER_BATCH_MAX: usize = 500;
 
 impl ImportRun<'_> {
-    /// Reserves what is free of the refused rows' blocks. If that fails, as at a quota, the pool is drained.
+    /// Reserves the free parts of the refused rows' blocks. If a reservation fails, for example at a quota, its pool is
+    /// drained so that it allocates nothing more.
     pub(super) async fn reserve_refused_row_blocks(&mut self) -> Result<(), CliError> {
         let rows = take(&mut self.refused);
         if rows.is_empty() || self.import.dry_run.dry_run {
@@ -55,7 +56,8 @@ impl ImportRun<'_> {
                     continue;
                 };
                 match (problem.known_code(), problem.held().map(|held| held.cidr.0)) {
-                    // Another team's pool is not this caller's to protect.
+                    // Skip a pool that is closed or that the caller may not use: protecting another team's pool is not
+                    // this caller's job.
                     (Some(Code::PoolClosed | Code::Forbidden), _) => {}
                     (_, Some(held)) if held.contains(block) => {}
                     (_, Some(_)) => {
@@ -80,7 +82,8 @@ impl ImportRun<'_> {
         Ok(())
     }
 
-    /// The releases of the reservations that overlap these blocks of a pool, if one of them has caused the problem.
+    /// Returns the operations that release the reservations of formerly refused rows inside `blocks`. Returns no
+    /// operations unless such a reservation has caused `problem`.
     pub(super) async fn releases_for_blocking_reservations(
         &mut self,
         problem: &Problem,
@@ -98,7 +101,8 @@ impl ImportRun<'_> {
             self.earlier_reservations = Some(collect(filter, None, page).await?.0);
         }
         let blocks: Vec<Prefix> = blocks.filter_map(|block| block.parse().ok()).collect();
-        // A reservation for a wider block stays: other rows may still be missing.
+        // Release only the reservations inside the row's blocks. A wider reservation stays, because it may stand for
+        // other rows that are still missing.
         let inside = self.earlier_reservations.iter().flatten().filter(|claim| {
             let (status, block) = (&claim.status, claim.status.allocated_cidr.0);
             status.pool.to_string() == pool && blocks.iter().any(|it| it.contains(block))
@@ -125,7 +129,8 @@ fn row_blocks_by_pool(
     }
     let mut blocks = BTreeSet::new();
     let all_spaces: BTreeSet<&Name> = spaces.values().copied().collect();
-    // A pool's row comes before the rows in it. Another tenant's pool takes no reservations.
+    // A pool's row comes before the rows in that pool, so the loop learns the pool's space in time. Skip child pools of
+    // another tenant's pool, in which nothing is reserved.
     for row in rows
         .iter()
         .filter(|row| row.networks.is_empty() || !row.pool.contains('/'))
@@ -138,11 +143,13 @@ fn row_blocks_by_pool(
         let mut wanted: Vec<Prefix> = row.cidr.parse().into_iter().collect();
         for one in &row.networks {
             spaces.entry(row.name.as_str()).or_insert(space);
-            // A root pool is refused if another one has its addresses, and that one must stay usable.
+            // Reserve the block only for a child pool. A root pool is refused if another root pool has its addresses,
+            // and that pool must stay usable.
             wanted.extend((!row.pool.is_empty()).then_some(one.cidr.0));
             wanted.extend(one.gateway.map(Prefix::single));
         }
-        // The host may be in any space if the row's pool is wrong, and any cell of a refused row of an export may be.
+        // Reserve the block in every space if the row's own space is in doubt: its pool is unknown or lacks the block,
+        // or it is a refused row of an export, in which any cell may be wrong.
         let is_elsewhere = |pool: &Pool| {
             let has = |block: &Prefix| {
                 pool.status
@@ -173,7 +180,8 @@ fn row_blocks_by_pool(
 }
 
 fn reserve_block_operation((pool, block): &(String, Prefix)) -> BatchOperation {
-    // A name is too short for both, and the same block may be in several spaces.
+    // Name the reservation after a hash of the pool and the block. A name is too short to spell out both, and the block
+    // alone is not unique, because several spaces may have it.
     let mut hasher = DefaultHasher::new();
     (pool, block.to_string()).hash(&mut hasher);
     let claim = ClaimCreate {

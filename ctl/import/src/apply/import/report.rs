@@ -14,15 +14,15 @@ use serde::Serialize;
 use crate::plan::step::RowRef;
 use crate::text::columns::format_csv_row;
 
-/// Messages of one kind that are shown on stderr.
+/// Maximum number of messages of one kind that are shown on stderr.
 const MESSAGES_SHOWN_MAX: u64 = 20;
-/// Different reasons for skipping rows that are counted.
+/// Maximum number of skip reasons that are counted separately. Further reasons are reported as "other reasons".
 const SKIP_REASONS_MAX: usize = 30;
 
 /// The result of a row. A row with several blocks counts once, as the last of these variants that any block has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RowOutcome {
-    /// With the index of the reason.
+    /// The row was skipped. The number is the index of the reason in `ImportReport::reasons`.
     Skipped(u8),
     Unchanged,
     Created,
@@ -37,7 +37,7 @@ pub(crate) struct RowCounts {
     pub(crate) rows: u64,
     pub(crate) created: u64,
     pub(crate) unchanged: u64,
-    /// It exists with other fields, and was not updated.
+    /// Rows whose claim or pool exists with other fields, and was not updated.
     pub(crate) different: u64,
     pub(crate) changed: u64,
     pub(crate) skipped: u64,
@@ -71,17 +71,17 @@ impl Row for RowCounts {
 #[derive(Debug)]
 pub(crate) struct ImportReport {
     outcomes: Vec<Option<RowOutcome>>,
-    /// Each with its first row.
+    /// The reasons for which rows were skipped, each with the location of its first row.
     reasons: Vec<(String, String)>,
-    /// For each cause of refusals: its first row, and how many more it has.
+    /// For each cause of refusals (code and detail): the location of its first row, and the number of further rows.
     refusals: BTreeMap<(String, String), (String, u64)>,
     /// The blocks of the new pools that have no rows of their own.
     pub(crate) implied_pools: Vec<String>,
-    /// The number of such reservations.
+    /// The number of new reservations for addresses that have no rows of their own.
     pub(crate) implied_reservations: u64,
-    /// Skipped rows that were explained one by one.
+    /// The number of skipped rows that have an explanation of their own.
     explained_skips: u64,
-    /// The highest exit code of a row.
+    /// The highest exit code of any refused row.
     exit_code_max: i32,
     printed_count: u64,
     file: Option<BufWriter<File>>,
@@ -118,7 +118,7 @@ impl ImportReport {
         })
     }
 
-    /// Counts a row. An implied pool or reservation counts only if it is refused.
+    /// Records the outcome of a row. A pool or reservation that a row only implies counts only if it is refused.
     pub(crate) fn record_outcome(&mut self, location: &RowRef, outcome: RowOutcome) {
         if location.origin.is_implied && outcome != RowOutcome::Refused {
             return;
@@ -150,7 +150,8 @@ impl ImportReport {
         counts
     }
 
-    /// One line for each reason why rows were skipped, and for each error that was not repeated.
+    /// Returns the summary lines: one for each reason why rows were skipped, and one for each error whose repetitions
+    /// were not printed.
     pub(crate) fn reason_lines(&self) -> Vec<String> {
         let mut counts: BTreeMap<u8, u64> = BTreeMap::new();
         for outcome in &self.outcomes {
@@ -225,7 +226,7 @@ impl ImportReport {
         self.write_report_line(location, "skipped", "", detail.unwrap_or(reason))
     }
 
-    /// A row that was refused.
+    /// Records a refused row, and prints its error unless an earlier row had the same error.
     pub(crate) fn record_refused(
         &mut self,
         location: &RowRef,

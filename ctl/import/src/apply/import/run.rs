@@ -25,7 +25,7 @@ use crate::plan::options::PlanOptions;
 use crate::plan::step::{ImportStep, RowRef};
 use crate::plan::vlans::VlanPlan;
 
-/// The number of rows that a dry run describes individually.
+/// Maximum number of rows that a dry run describes individually.
 const DRY_RUN_ROWS_SHOWN_MAX: u64 = 1_000;
 /// The maximum number of notes that are printed.
 const NOTES_MAX: u64 = 100;
@@ -38,7 +38,7 @@ pub(super) struct PendingBatch {
     pub(super) bytes: usize,
 }
 
-/// A batch that was sent, and its answer.
+/// A batch that was sent: its rows, the request, and the node's response.
 pub(super) type CompletedBatch = (
     Vec<RowRef>,
     Batch,
@@ -56,16 +56,16 @@ pub(crate) struct ImportRun<'a> {
     pub(crate) loader: Loader<'a>,
     pub(super) support: ExportSupport<'a>,
     pub(super) planner: Planner<'a>,
-    /// Read once a row has a VLAN.
+    /// The VLANs of the tenant's pools. `None` until a row states a VLAN, because building the plan reads all pools.
     pub(super) vlans: Option<VlanPlan>,
     /// Pools that exist only in a dry run, so the node cannot be asked about them.
     pub(super) dry_run_pools: BTreeSet<String>,
     /// Classes that exist only in a dry run.
     pub(super) dry_run_classes: BTreeSet<String>,
     pub(super) draining: DrainingPools<'a>,
-    /// The refused rows whose blocks may be free.
+    /// The refused rows whose blocks may be free. The import reserves those blocks when it ends.
     pub(super) refused: Vec<RowRef>,
-    /// The reservations for rows that earlier runs refused, once they are needed.
+    /// The reservations that earlier runs made for refused rows. `None` until they are first needed.
     pub(super) earlier_reservations: Option<Vec<Claim>>,
     pub(super) batch: PendingBatch,
     pub(super) sent: JoinSet<CompletedBatch>,
@@ -106,7 +106,7 @@ impl<'a> ImportRun<'a> {
         })
     }
 
-    /// A step that needs no request.
+    /// Records the result of a step that needs no request to the cluster.
     pub(super) fn record_local_step(&mut self, step: ImportStep) -> Result<(), CliError> {
         match step {
             ImportStep::Exists(location) | ImportStep::PoolExists(location, _) => {
@@ -215,7 +215,8 @@ impl<'a> ImportRun<'a> {
         self.record_local_step(ImportStep::refused(location.clone(), problem))?;
         let is_pool_there = problem.known_code() == Some(Code::AlreadyExists);
         let is_covered = is_row_block_already_held(location, problem);
-        // The rows of an export never collide, so one of the two may be from another space.
+        // A refused row needs no reservation if its pool exists or its block is held. The exception is an exported row:
+        // the rows of an export never collide, so the row or the holder may belong in another space.
         let is_suspect = is_covered && location.origin.generation.is_some();
         if (is_pool_there || is_covered) && !is_suspect {
             self.refused.pop();

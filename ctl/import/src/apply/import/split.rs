@@ -25,7 +25,8 @@ pub(crate) async fn split_range_around_host(
     let (Some(address), Some(held)) = (address, problem.held()) else {
         return Ok(false);
     };
-    // An earlier host of this import may have split the block that the problem names.
+    // Look up the address's current holder, because an earlier host of this import may already have split the block
+    // that the problem names.
     let filter = client::Filter::new().by("contains", address.first().to_string());
     let holders = match client.claim_list(tenant, &filter).await {
         Ok(answer) => answer.body.items,
@@ -111,7 +112,8 @@ async fn is_imported_range(client: &Client, tenant: &Name, claim: &Claim) -> Res
     if is_further || name.starts_with(&default_claim_name(&block.to_string())) {
         return Ok(true);
     }
-    // The first block has the plain name, and the second follows it.
+    // The first block of a range has the range's plain name. Recognize it by the second block, which starts at the next
+    // address and is named `NAME-ADDRESS`.
     let next = address_number(block.last())
         .checked_add(1)
         .and_then(|next| address_of_number(block.family(), next));

@@ -1,6 +1,7 @@
 //! Gives pools the dynamic ranges and options of a DHCP server's subnets.
 //!
-//! A pool gains what it lacks. A setting that it has, and that the file contradicts, changes only with `--update`.
+//! A pool gets every setting that it lacks. If the pool has a different value than the file, that value changes only
+//! with `--update`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +20,8 @@ use crate::plan::step::{ImportStep, RowRef};
 use crate::text::address::AddressSpan;
 
 impl ImportRun<'_> {
-    /// The pools exist by now, except in a dry run.
+    /// Applies the ranges and options of each subnet to the subnet's pool. The pools must have been created before,
+    /// except in a dry run.
     pub(crate) async fn apply_subnet_facts(
         &mut self,
         subnets: &[SubnetFact],
@@ -54,7 +56,8 @@ impl ImportRun<'_> {
                 continue;
             };
             location.name = pool.name.to_string();
-            // A new pool has only what it inherits.
+            // A pool that this import has created has only inherited settings, so the file overrides them even without
+            // `--update`.
             let is_new =
                 seen.insert(subnet.prefix) && self.report.outcome(row) == Some(RowOutcome::Created);
             for setting in differing_settings(subnet, Some(pool)) {
@@ -85,14 +88,14 @@ impl ImportRun<'_> {
         Ok(())
     }
 
-    /// Gives an existing pool of the files the value of `--grace`.
+    /// Applies `--grace` to a pool that the files list and that already exists.
     pub(super) async fn set_grace_period(&mut self, location: &RowRef) -> Result<(), CliError> {
         self.report.record_outcome(location, RowOutcome::Unchanged);
         let (Some(seconds), Ok(name)) = (self.import.grace, Name::new(&location.name)) else {
             return Ok(());
         };
         let mut pool = match self.client.pool_show(self.tenant, &name).await {
-            // Another row of this import creates it.
+            // The pool does not exist yet because another row of this import creates it, so there is nothing to edit.
             Err(client::Error::Refused(problem)) if problem.status == 404 => return Ok(()),
             answer => answer?.body,
         };
@@ -113,7 +116,8 @@ impl ImportRun<'_> {
         Ok(())
     }
 
-    /// Each setting is an edit of its own, so that a refused one does not hold back the ranges. Returns whether it succeeded.
+    /// Changes one setting of a pool, and returns whether the edit succeeded. Each setting has its own request, so that
+    /// a refused setting does not hold back the DHCP ranges.
     async fn edit_pool(
         &mut self,
         location: &RowRef,
@@ -122,7 +126,7 @@ impl ImportRun<'_> {
     ) -> Result<bool, CliError> {
         let Setting { field, value, .. } = setting;
         let patch = match field.strip_prefix("dns.") {
-            // A pool inherits `dns` as a whole.
+            // A pool inherits `dns` as a whole, so send all effective DNS settings with this key changed.
             Some(key) => {
                 let mut dns = json!(pool.status.dns);
                 dns[key] = value.clone();

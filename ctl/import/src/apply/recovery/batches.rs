@@ -10,7 +10,8 @@ use ipam_types::name::Name;
 
 use crate::inventory::claims::ClaimSummary;
 
-/// Most operations in a batch. A claim with many labels is large, and a request has at most 1 MiB.
+/// The number of operations at which a batch is full. `BATCH_BYTES_MAX` limits its size too, because a claim with many
+/// labels is large, and a request may have at most 1 MiB.
 pub(super) const BATCH_OPERATIONS_MAX: usize = 500;
 const BATCH_BYTES_MAX: usize = 768 << 10;
 

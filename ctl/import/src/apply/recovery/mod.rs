@@ -24,14 +24,16 @@ use crate::plan::recovery::outdated::networks;
 use crate::plan::recovery::policy::Refusal;
 use crate::plan::recovery::report::{RecoveryChange, RecoveryReportRow};
 
-/// A refusal turns its line into a conflict, and so does an address of the evidence that ends up free. `client` only reads.
+/// Applies a recovery plan to `target`. A refused request turns its line of the report into a conflict, and so does an
+/// address that the files show in use and that ends up free. `client` is used only for reading.
 pub(crate) async fn apply_recovery(
     target: &mut impl Target,
     client: &Client,
     tenant: &Name,
     plan: &mut RecoveryDiff<'_>,
 ) -> Result<(), CliError> {
-    // A pool cannot be replaced once a claim was recovered in it.
+    // Apply nothing while an outdated pool could still be replaced with `--release-unlisted`: a pool cannot be replaced
+    // once a claim was recovered in it.
     if !plan.has_replaceable_pool {
         recover_pools(target, client, tenant, plan).await?;
         recover_claims(target, client, tenant, plan).await?;
@@ -65,7 +67,8 @@ async fn recover_pools(
         refuse(&mut plan.lines[*line], target.edit_pool(pool, patch).await?);
     }
     for (line, pool) in &plan.pools {
-        // A Terraform state has a pool's gateways, but not the rules that it inherits. So they are stated only if they must be.
+        // A Terraform state has a pool's gateways, but not the rules that the pool inherits. So omit `resolvedCidrs` if
+        // a dry run shows that the pool gets the same networks without it.
         let derived = PoolCreate {
             resolved_cidrs: Vec::new(),
             ..pool.clone()
@@ -83,7 +86,8 @@ async fn recover_pools(
     for (line, pool, patch) in &plan.edits {
         refuse(&mut plan.lines[*line], target.edit_pool(pool, patch).await?);
     }
-    // The edits have turned the backup's next hops into former gateways, also in the pools that inherit routes.
+    // Restore the exported reserved addresses once more. The edits above have turned the backup's next hops into former
+    // gateways, also in the pools that inherit routes.
     if !plan.exact_pools.is_empty() && plan.conflict_count() == 0 {
         target.restore_reserved(&plan.exact_pools).await?;
     }
@@ -106,7 +110,8 @@ async fn recover_claims(
             plan.record_conflict(claim, refusal.detail);
         }
     }
-    // A sighting gets the address of a restored claim only once that claim has moved.
+    // Hold back each sighting or fixed host whose address belongs to a restored claim. It gets the address only after
+    // another row has moved or ended that claim.
     let (waiting, mut planned): (Vec<_>, Vec<_>) = take(&mut plan.claims)
         .into_iter()
         .partition(|it| it.displaces_without_authority(plan.inventory));
@@ -150,7 +155,8 @@ async fn create_claims(
     }
     target.release_claims(&take(&mut plan.blockers)).await?;
     let mut outcomes = target.create_claims(&claims).await?;
-    // A host that the files list at a reserved address must not stay leasable, nor be freed with a former range.
+    // Retry the hosts that were refused at a reserved address, as a router or as a fixed host in a DHCP range. Without
+    // a claim, such an address would stay leasable, or be freed with a former DHCP range.
     let placed = outcomes.iter().enumerate().filter_map(|(at, outcome)| {
         Some((
             at,
@@ -196,7 +202,7 @@ fn refuse(line: &mut RecoveryReportRow, refusal: Option<Refusal>) {
     }
 }
 
-/// Fills in what the row leaves open from the cluster's claim of the same name.
+/// Fills in the fields that a row leaves open, with the values of the cluster's claim of the same name.
 async fn inherit_claim_fields(
     client: &Client,
     tenant: &Name,
@@ -230,7 +236,8 @@ async fn inherit_claim_fields(
         inherited.0.append(&mut stated.0);
         *stated = inherited;
     }
-    // The field needs state version 6, so it is not sent if the name or a key declares the manager.
+    // Inherit `manager` only if neither the claim's name nor a label or annotation declares the manager, because the
+    // field needs state version 6.
     let declared = declared_claim_manager(
         name.as_str(),
         |key| claim.labels.0.contains_key(key),

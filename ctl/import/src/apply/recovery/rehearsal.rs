@@ -1,5 +1,5 @@
-//! The dry run of a recovery. A node decides each request, but forgets it at once. So this remembers what would have changed, and
-//! predicts the answers that depend on it.
+//! The dry run of a recovery. A node decides each dry-run request, but forgets it at once. So this module remembers
+//! what would have changed, and predicts the responses that depend on those changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,8 @@ use crate::plan::recovery::policy::{
 };
 use crate::plan::recovery::report::RecoveryReportRow;
 
-/// The name and the space under which a node checks a pool whose place it does not have yet.
+/// The placeholder name and space under which a node checks a new pool whose real place depends on earlier writes of
+/// the dry run.
 const STAND_IN: &str = "ipamctl-dry-run";
 
 pub(crate) struct Rehearsal<'a> {
@@ -37,15 +38,16 @@ pub(crate) struct Rehearsal<'a> {
     tenant: &'a Name,
     inventory: &'a Inventory,
     allocations: &'a Allocations,
-    /// The pools as they would be.
+    /// The pools as they would be after the writes so far.
     result: Inventory,
-    /// Those of them that the nodes have differently, or not at all.
+    /// The names of the pools that would have been created or changed, and that the nodes therefore lack or have in
+    /// another state.
     changed: BTreeSet<String>,
     has_deleted: bool,
     /// The blocks of the new pools and claims, by the pool that they are in.
     added: BTreeMap<String, Vec<Range>>,
     new_children: BTreeMap<String, Vec<(Prefix, String)>>,
-    /// The generations of the claims that would be released, and of those that would be replaced.
+    /// The generations of the claims that would be released. `replaced` has those of the claims that would be replaced.
     released: BTreeSet<u64>,
     replaced: BTreeSet<u64>,
 }
@@ -67,7 +69,8 @@ impl<'a> Rehearsal<'a> {
         }
     }
 
-    /// The pool as a root of an empty space shows what its fields come to.
+    /// Predicts the pool that `row` would create. A node resolves the row's fields in a dry run for a root pool in an
+    /// empty space, and the result then gets the row's real name, space and parent.
     async fn stand_in(&self, row: &PoolCreate) -> Result<Result<Pool, Refusal>, CliError> {
         let mut root = PoolCreate {
             name: STAND_IN.to_owned(),
@@ -85,7 +88,8 @@ impl<'a> Rehearsal<'a> {
             ..row.clone()
         };
         root.cidrs.extend(row.cidr.as_deref().map(Into::into));
-        // An exported pool was valid, but its gateway and next hops may lie in an inherited subnet.
+        // Drop the gateway, subnet and routes of an exported pool. They were valid, but may lie in an inherited subnet,
+        // which the stand-in root pool lacks.
         if !row.resolved_cidrs.is_empty() {
             (root.gateway, root.subnet, root.routes) = (None, None, None);
             root.cidrs = root
@@ -114,7 +118,8 @@ impl<'a> Rehearsal<'a> {
         )
     }
 
-    /// Why a new pool does not fit among the others.
+    /// Returns why a new pool would be refused at its place, for example because it overlaps another pool. `None` if it
+    /// fits.
     fn refusal_of_place(&self, pool: &Pool, row: &PoolCreate) -> Option<Refusal> {
         let Some(parent) = pool.parent.as_ref() else {
             let mut roots = self
@@ -137,7 +142,8 @@ impl<'a> Rehearsal<'a> {
             exported,
             ..ClaimCreate::default()
         };
-        // A child takes over the reservations of single addresses.
+        // Ignore the parent's gateways and unusable addresses, because a child pool takes over these reservations of
+        // single addresses.
         let mut reserved = self.reserved_in(&name);
         reserved.retain(|(_, kind)| !["Gateway", "Unusable"].contains(kind));
         pool.allocated_cidrs().find_map(|block| {
@@ -148,7 +154,8 @@ impl<'a> Rehearsal<'a> {
         })
     }
 
-    /// Whether a node would answer for another pool than the real run has.
+    /// Whether responses about this pool must be predicted, because the nodes lack the pool or have it in another state
+    /// than a real run would.
     fn is_predicted(&self, pool: &PoolRef) -> bool {
         pool.tenant.is_none()
             && (self.changed.contains(&pool.name) || !self.result.pools().contains_key(&pool.name))
@@ -201,7 +208,7 @@ impl<'a> Rehearsal<'a> {
             .map_or_default(|it| reserved_ranges(it, around.flat_map(reserved_routers)))
     }
 
-    /// The claims that have the block or the name of a new one.
+    /// The existing claims that overlap the block of a new claim, or have its name.
     fn in_the_way(&self, claim: &ClaimCreate, block: Prefix) -> Vec<&'a ClaimSummary> {
         let mut found = self
             .inventory
@@ -336,7 +343,8 @@ impl Target for Rehearsal<'_> {
             if let Ok(pool) = &outcome {
                 self.replaced
                     .extend(self.in_the_way(claim, block).iter().map(|it| it.generation));
-                // A claim may have carved a pool that the result lacks.
+                // The claim may have carved a pool that `result` lacks. Record such a block under the empty name, which
+                // `check_result` counts for every pool.
                 let known = Some(pool).filter(|it| self.result.pools().contains_key(*it));
                 self.added
                     .entry(known.cloned().unwrap_or_default())
@@ -354,7 +362,8 @@ impl Target for Rehearsal<'_> {
     }
 
     async fn reclaim_unlisted(&mut self, plan: &mut RecoveryDiff<'_>) -> Result<(), CliError> {
-        // A new claim or pool ends the grace period of the blocks in its place.
+        // Drop the released blocks that a new claim or pool overlaps, because in a real run that would end their grace
+        // period.
         let mut current = self.allocations.clone();
         for (pool, ranges) in &self.added {
             let is_replaced = |block: Prefix| ranges.iter().any(|it| it.overlaps(block.into()));

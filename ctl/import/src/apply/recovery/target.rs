@@ -1,4 +1,4 @@
-//! The writes of a recovery, so that one procedure serves the real run and the dry run.
+//! The trait for the writes of a recovery, which lets one procedure serve both the real run and the dry run.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use crate::plan::recovery::policy::Refusal;
 use crate::plan::recovery::report::RecoveryReportRow;
 use crate::plan::recovery::reserved::replacing_patch;
 
-/// The pool that has a new claim, or the reason why none does.
+/// The result of creating a claim: the name of its pool, or the reason for the refusal.
 pub(crate) type ClaimOutcome = Result<String, Refusal>;
 
 pub(crate) trait Target {
@@ -38,18 +38,18 @@ pub(crate) trait Target {
         &mut self,
         claims: &[ClaimCreate],
     ) -> Result<Vec<ClaimOutcome>, CliError>;
-    /// Releases claims by generation. One that has ended meanwhile is no error.
+    /// Releases claims by generation. A claim that has ended in the meantime is not an error.
     async fn release_claims(&mut self, claims: &[&ClaimSummary]) -> Result<(), CliError>;
     /// Frees the released blocks that a complete export lacks.
     async fn reclaim_unlisted(&mut self, plan: &mut RecoveryDiff<'_>) -> Result<(), CliError>;
-    /// One conflict for each piece of evidence that is now free.
+    /// Returns a conflict for each address or range that the files show in use and that is still free.
     async fn check_result(&self, evidence: &[Evidence])
     -> Result<Vec<RecoveryReportRow>, CliError>;
 }
 
-/// The cluster itself.
+/// The target of a real run, which sends every write to the cluster.
 pub(crate) struct Live<'a> {
-    /// Its reads are linearizable.
+    /// A client whose reads are linearizable.
     pub(crate) client: &'a Client,
     pub(crate) tenant: &'a Name,
 }
@@ -126,7 +126,7 @@ impl Target for Live<'_> {
     async fn reclaim_unlisted(&mut self, plan: &mut RecoveryDiff<'_>) -> Result<(), CliError> {
         for reclaim in plan.report_reclaimed(&Allocations::load(self.client, self.tenant).await?) {
             match self.client.allocation_reclaim(self.tenant, &reclaim).await {
-                // It was freed or claimed meanwhile.
+                // Ignore a block that was freed or claimed in the meantime.
                 Err(client::Error::Refused(it)) if matches!(it.status, 404 | 409 | 412) => {}
                 outcome => drop(outcome?),
             }

@@ -1,4 +1,4 @@
-//! Gives the tenant the settings and the marker of its resource in a Terraform state.
+//! Gives the tenant the settings and the marker annotation that its resource has in a Terraform state.
 
 use api::diff::Document;
 use api::requests::TenantCreate;
@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 
 use crate::inventory::claims::terraform_marker;
 
-/// Creates the tenant if the backup lacks it. One that belongs to another resource stays as it is.
+/// Updates the tenant from its Terraform resource, or creates the tenant if the backup lacks it. A tenant that belongs
+/// to another resource stays as it is.
 pub(crate) async fn recover_tenant(
     context: &Context,
     fields: Document,

@@ -22,14 +22,14 @@ use crate::read::options::{FreeTextMode, ReadOptions};
 use crate::read::tables::map_tables;
 use crate::resolve::{self, ImportTables, TableFacts};
 
-/// What a file asks of an empty tenant.
+/// The pools and claims that the import of a file would create in an empty tenant.
 #[derive(Debug, Default, PartialEq)]
 pub struct OfflinePlan {
     /// The pools whose names and places the import has chosen.
     pub pools: Vec<PoolCreate>,
-    /// The claims whose names it has chosen.
+    /// The claims whose names the import has chosen.
     pub claims: Vec<ClaimCreate>,
-    /// The names of the other pools and claims.
+    /// The names of the pools and claims that the file states in full.
     pub stated: Vec<String>,
     /// Whether a check would stop the import.
     pub is_stopped: bool,
@@ -41,7 +41,8 @@ impl OfflinePlan {
         Ok(Self::with_mapping(path, None)?.0)
     }
 
-    /// Reads a file with the text of a mapping. If there is no mapping, the second result is the guessed one.
+    /// Plans the import of a file, given the text of a mapping. Without a mapping, the second result is the text of the
+    /// guessed mapping.
     pub fn with_mapping(path: &Path, mapping: Option<&str>) -> Result<(Self, String), CliError> {
         Self::with_layout(path, mapping, Vec::new())
     }
@@ -53,7 +54,7 @@ impl OfflinePlan {
         columns: Vec<(String, String)>,
     ) -> Result<(Self, String), CliError> {
         let stated = mapping.map(|it| parse_mapping("mapping", it)).transpose()?;
-        // With a pool for all claims, the hosts outside the file's networks are planned too.
+        // Plan as if `--pool any` were given, so that the hosts outside the file's networks are planned too.
         let any_pool = PoolRef {
             tenant: None,
             name: "any".to_owned(),
@@ -150,7 +151,7 @@ impl OfflinePlan {
             ImportStep::Claim {
                 location, claim, ..
             } if location.origin.has_derived_name() => self.claims.push(*claim),
-            // The checks of names and blocks must see these too.
+            // Keep the refused claims too, so that the callers' checks of names and blocks see them.
             ImportStep::Refused { location, .. }
                 if location.origin.has_derived_name() && !location.cidr.is_empty() =>
             {

@@ -20,18 +20,18 @@ const OBJECT_BUFFER_BYTES: usize = 1_024;
 /// The buffer size for each item of a list.
 const LIST_ITEM_BUFFER_BYTES: usize = 640;
 
-/// The state that an answer shows.
+/// The response headers that describe the state on which a response is based.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RevisionHeaders {
-    /// Its revision.
+    /// The state's revision.
     pub(crate) revision: u64,
-    /// The leader, if one is known.
+    /// The leader's node ID, if a leader is known.
     pub(super) leader: Option<u64>,
-    /// How old it may be at most, for a local read.
+    /// An upper bound on the state's age. Set only for a local read.
     pub(super) staleness_ms: Option<u64>,
 }
 
-/// A problem, and the state on which it was decided, if any.
+/// A handler's failure: the problem, and the headers of the state on which it was decided, if any.
 #[derive(Debug)]
 pub(crate) struct HandlerError {
     pub(crate) problem: Box<Problem>,
@@ -39,7 +39,7 @@ pub(crate) struct HandlerError {
 }
 
 impl HandlerError {
-    /// A failure that was decided on the stamp's state.
+    /// Creates a failure that was decided on the state that `stamp` describes.
     pub(super) fn with_revision_headers(problem: Problem, stamp: RevisionHeaders) -> Self {
         Self {
             problem: Box::new(problem),
@@ -60,7 +60,7 @@ impl From<Problem> for HandlerError {
 /// A handler's result.
 pub(crate) type HandlerResult = Result<Response, HandlerError>;
 
-/// A JSON document.
+/// Builds a JSON response with the revision headers.
 pub(super) fn json_response(
     status: StatusCode,
     document: &impl Serialize,
@@ -69,7 +69,7 @@ pub(super) fn json_response(
     json_response_with_capacity(status, document, 0, stamp)
 }
 
-/// A page of a list, its items as `shown`.
+/// Builds the response for a page of a list. `shown` converts each item to its API representation.
 pub(super) fn list_response<V, T: Serialize>(
     items: &[V],
     shown: impl Fn(&V) -> T,
@@ -84,7 +84,7 @@ pub(super) fn list_response<V, T: Serialize>(
     json_response_with_capacity(StatusCode::OK, &document, items.len(), stamp)
 }
 
-/// A JSON document that contains this many objects.
+/// Builds a JSON response, with a buffer that is sized for a document of `objects` list items.
 pub(super) fn json_response_with_capacity(
     status: StatusCode,
     document: &impl Serialize,
@@ -103,7 +103,7 @@ pub(super) fn json_response_with_capacity(
     response
 }
 
-/// A problem.
+/// Builds the response for a problem, with the headers that its status requires.
 pub(super) fn problem_response(failure: &HandlerError) -> Response {
     let problem = &*failure.problem;
     let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
@@ -117,7 +117,7 @@ pub(super) fn problem_response(failure: &HandlerError) -> Response {
             .headers_mut()
             .insert(RETRY_AFTER, HeaderValue::from(seconds));
     }
-    // RFC 9110 §15.5.2 requires it with every 401.
+    // RFC 9110 §15.5.2 requires `WWW-Authenticate` with every 401.
     if status == StatusCode::UNAUTHORIZED {
         let scheme = HeaderValue::from_static("Bearer");
         response.headers_mut().insert(WWW_AUTHENTICATE, scheme);
@@ -134,7 +134,8 @@ pub(super) fn problem_response(failure: &HandlerError) -> Response {
     response
 }
 
-/// The accepted media types: for an edit as in RFC 5789 §2.2, otherwise as in RFC 9110 §15.5.16.
+/// Returns the header that lists a problem's accepted media types: `Accept-Patch` for an edit (RFC 5789 §2.2),
+/// otherwise `Accept` (RFC 9110 §15.5.16).
 fn accepted_media_types_header(problem: &Problem) -> Option<(HeaderName, HeaderValue)> {
     let types = problem.facts.get("accepted")?.as_array()?;
     let types: Vec<&str> = types.iter().filter_map(serde_json::Value::as_str).collect();
@@ -146,7 +147,8 @@ fn accepted_media_types_header(problem: &Problem) -> Option<(HeaderName, HeaderV
     Some((name, HeaderValue::from_str(&types.join(", ")).ok()?))
 }
 
-/// The methods of the path, which RFC 9110 §15.5.6 requires with every 405.
+/// Returns the value of the `Allow` header, which lists the path's methods. RFC 9110 §15.5.6 requires it with every
+/// 405.
 fn allow_header(problem: &Problem) -> Option<HeaderValue> {
     let methods = problem.facts.get("allowed")?.as_array()?;
     let methods: Vec<&str> = methods
@@ -157,7 +159,7 @@ fn allow_header(problem: &Problem) -> Option<HeaderValue> {
     (problem.status == 405).then_some(value)
 }
 
-/// A body of some type.
+/// Builds a response with the given content type, and without the revision headers.
 pub(crate) fn raw_response(
     status: StatusCode,
     content_type: HeaderValue,
@@ -180,7 +182,7 @@ impl RevisionHeaders {
         }
     }
 
-    /// Adds the headers, unless the handler has already set them.
+    /// Adds the revision headers, unless the handler has already set them.
     pub(super) fn add_to_headers_if_absent(headers: &mut HeaderMap, stamp: impl FnOnce() -> Self) {
         if !headers.contains_key(&REVISION_HEADER) {
             stamp().add_to_headers(headers);

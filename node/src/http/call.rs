@@ -22,26 +22,26 @@ use super::budget::RequestMemoryMeter;
 use super::caller::ClientConnection;
 use super::request_id::RequestId;
 
-/// One request.
+/// An HTTP request as a handler receives it.
 #[derive(Debug)]
 pub(crate) struct ApiRequest {
     pub(crate) parts: hyper::http::request::Parts,
-    /// Never locked. A body is `Send` but not `Sync`; the mutex makes it `Sync`, so that a handler can borrow its call across an
-    /// await.
+    /// The request's body. The mutex is never locked: a body is `Send` but not `Sync`, and the mutex makes it `Sync`,
+    /// so that a handler can borrow the request across an await.
     body: Mutex<Body>,
     path: RawPathParams,
     /// The request's authorization.
     pub(crate) authorization: RequestAuthorization,
-    /// Its part of the response budget.
+    /// The request's part of the response memory budget.
     pub(crate) meter: RequestMemoryMeter,
-    /// Its id, the client's or ours.
+    /// The request's id, which the client sent or the server generated.
     pub(crate) request_id: RequestId,
-    /// When it arrived, on the server's monotonic clock.
+    /// When the request arrived, on the server's monotonic clock.
     pub(super) arrived_at: Duration,
 }
 
 impl ApiRequest {
-    /// Takes a request apart.
+    /// Splits an HTTP request into the parts that a handler needs.
     ///
     /// # Errors
     /// `invalid_parameter`: the path is not UTF-8 once decoded.
@@ -102,7 +102,7 @@ impl ApiRequest {
         }
     }
 
-    /// A name in the path.
+    /// Parses the path parameter `parameter` as a name.
     ///
     /// # Errors
     /// `invalid_parameter`.
@@ -141,7 +141,7 @@ impl ApiRequest {
         }
     }
 
-    /// A revision in a header.
+    /// Parses the header `name` as a revision. Returns `None` if the header is absent.
     ///
     /// # Errors
     /// `invalid_parameter`.
@@ -166,7 +166,7 @@ impl ApiRequest {
     /// Refuses a DELETE with a body, which would be ignored.
     ///
     /// # Errors
-    /// `invalid_parameter`; `request_timeout` when it does not come.
+    /// `invalid_parameter`; `request_timeout` if the body does not arrive in time.
     pub(super) async fn reject_delete_with_body(&mut self, limits: &Limits) -> Result<(), Problem> {
         if self.parts.method != Method::DELETE {
             return Ok(());
@@ -190,17 +190,16 @@ impl ApiRequest {
         std::mem::take(self.body.get_mut().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The body, whole.
+    /// Checks that the media type is JSON, and reads the whole body.
     ///
     /// # Errors
-    /// `unsupported_media_type`, `body_too_large`, `request_timeout`; `invalid_json` when the connection
-    /// broke off.
+    /// `unsupported_media_type`, `body_too_large`, `request_timeout`; `invalid_json` when the connection broke off.
     pub(super) async fn read_json_body(&mut self, limits: &Limits) -> Result<Bytes, Problem> {
         require_json_content_type(&self.parts.method, &self.parts.headers)?;
         self.read_body_of_any_type(limits).await
     }
 
-    /// As [`Self::read_json_body`], for a caller that checks the media type itself.
+    /// Reads the whole body like [`Self::read_json_body`], but leaves the check of the media type to the caller.
     pub(crate) async fn read_body_of_any_type(
         &mut self,
         limits: &Limits,
@@ -212,8 +211,8 @@ impl ApiRequest {
     }
 }
 
-/// Refuses a request line or headers that are larger than the limit. The connection reads a little
-/// more than that, so that the answer can be a problem.
+/// Refuses a request line or headers that are larger than the limit. hyper's own limit is higher, so that the client
+/// gets a problem document from this check instead of a bare 431.
 ///
 /// # Errors
 /// `headers_too_large`.
@@ -254,7 +253,7 @@ pub(crate) fn require_host_header(request: &Request) -> Result<(), Problem> {
     ))
 }
 
-/// The body size that the request declares; unbounded if it declares none.
+/// The body size that the request declares, or `usize::MAX` if it declares none.
 pub(crate) fn declared_body_bytes(request: &Request) -> usize {
     let size = request.body().size_hint();
     usize::try_from(size.upper().unwrap_or(u64::MAX)).unwrap_or(usize::MAX)

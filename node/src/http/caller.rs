@@ -14,15 +14,15 @@ pub(crate) struct ClientConnection(Arc<ConnectionState>);
 
 #[derive(Debug)]
 struct ConnectionState {
-    /// As text, since every command carries it.
+    /// The client's IP address. It is stored as text, since every command carries it in that form.
     source: String,
     /// The common name of the client certificate.
     certificate_name: Option<String>,
-    /// When that certificate expires, in wall time.
+    /// When the client certificate expires, in wall time.
     cert_expires_at_ms: Option<u64>,
-    /// Milliseconds of the process's monotonic time.
+    /// When the connection's last `Retry-After` ends, in milliseconds of the process's monotonic time.
     retry_at_ms: AtomicU64,
-    /// The identity behind its last token.
+    /// The cached identity for the connection's last bearer token.
     last_token: TokenCache,
 }
 
@@ -47,12 +47,12 @@ impl ClientConnection {
         self.0.certificate_name.as_deref()
     }
 
-    /// When that certificate expires, in wall time.
+    /// When the client certificate expires, in wall time.
     pub(crate) fn cert_expires_at_ms(&self) -> Option<u64> {
         self.0.cert_expires_at_ms
     }
 
-    /// The identity behind its last token.
+    /// The cached identity for the connection's last bearer token.
     pub(super) fn token_cache(&self) -> &TokenCache {
         &self.0.last_token
     }

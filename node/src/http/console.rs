@@ -16,8 +16,9 @@ use hyper::header::{
 };
 use hyper::{Method, StatusCode};
 
-/// Only this node's scripts, styles and API. Trusted Types make the browser refuse to parse any
-/// string as markup. The one policy is private to `ui/sheet/xlsx.js`, whose documents never enter the page.
+/// The console's Content Security Policy, which allows only this node's scripts, styles and API. Trusted Types make the
+/// browser refuse to parse any string as markup. The only Trusted Types policy is private to `ui/sheet/xlsx.js`, whose
+/// parsed documents never enter the page.
 const CONSOLE_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types workbook-xml";
@@ -189,7 +190,7 @@ pub(super) fn serve_console(request: &Request) -> Option<Response> {
         return None;
     }
     let path = match request.uri().path() {
-        // API clients still get `not_found` at the root.
+        // Redirect only browsers to the console. API clients get `not_found` at the root.
         "/" => return accepts_html(request).then(redirect_to_console),
         "/ui" => return Some(redirect_to_console()),
         "/ui/" => "index.html",

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::Limits;
 
-/// At most this many times the body size limit is discarded.
+/// How much of an unread request body is read and discarded at most, as a multiple of the body size limit.
 const BODY_DRAIN_LIMIT_FACTOR: usize = 8;
 /// If a client sends nothing for this long, the response is sent anyway.
 const BODY_DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -31,11 +31,12 @@ pub(super) struct UnreadBodyReceiver {
 /// A body that goes to its [`UnreadBodyReceiver`] if it is dropped before its end.
 pub(super) struct DrainableBody {
     unfinished: Option<(Incoming, oneshot::Sender<Incoming>)>,
-    /// After `Expect: 100-continue` a client sends nothing until the body is first read.
+    /// Whether the client is sending the body. After `Expect: 100-continue`, a client sends nothing until the body is
+    /// first read.
     is_client_sending: bool,
 }
 
-/// Splits off the handle that receives the unread rest of the request's body.
+/// Wraps a request's body, and returns the request with a handle that receives whatever the handler leaves unread.
 pub(super) fn make_body_drainable(
     request: Request<Incoming>,
     limits: &Limits,
@@ -57,7 +58,7 @@ pub(super) fn make_body_drainable(
 }
 
 impl UnreadBodyReceiver {
-    /// Reads to the end of the body, or to a bound.
+    /// Reads and discards the rest of the request body, until it ends or a size or time limit is reached.
     pub(super) async fn read_and_discard(mut self) {
         let Ok(mut body) = self.receiver.try_recv() else {
             return;
@@ -70,7 +71,7 @@ impl UnreadBodyReceiver {
                 left = left.saturating_sub(frame.data_ref().map_or(0, Bytes::len));
             }
         };
-        // Boxed, to keep the future of other requests small.
+        // Box the future, so that it does not enlarge the future of requests that have nothing to drain.
         Box::pin(timeout(self.time_max, reading)).await.ok();
     }
 }
@@ -112,7 +113,7 @@ impl Drop for DrainableBody {
             && !self.is_end_stream()
             && let Some((body, back)) = self.unfinished.take()
         {
-            // There is no receiver if the connection has closed.
+            // Ignore a failed send: there is no receiver if the connection has closed.
             back.send(body).ok();
         }
     }

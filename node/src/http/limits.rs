@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use crate::memory::{Shares, at_most};
 
-/// The memory limit that each connection needs. An open watch takes about half as much.
+/// How much of the process's memory limit each allowed connection requires. An open watch really takes about half as
+/// much.
 const MEMORY_PER_CONNECTION_BYTES: u64 = 64 << 10;
 
 /// The HTTP server's limits, timeouts and opt-in features.
@@ -14,27 +15,28 @@ pub struct Limits {
     pub body_bytes_max: usize,
     /// Largest head of a request (its line and its headers), in bytes.
     pub head_bytes_max: usize,
-    /// Maximum total size of the bodies in progress; further requests get 429 at once. A body without a declared length
-    /// counts as the largest.
+    /// Maximum total size of the request bodies in progress; further requests get 429 at once. A body without a
+    /// declared length counts as `body_bytes_max`.
     pub bodies_bytes_max: usize,
-    /// Memory of all responses that are being built or sent. A request that finds none waits, and then gets 429.
+    /// Maximum memory of all responses that are being built or sent. If none is free, a request waits, and gets 429 if
+    /// the wait times out.
     pub responses_bytes_max: usize,
-    /// Size of the states that running backups may keep from being freed.
+    /// Maximum total size of the copies of the state that running backups may keep from being freed.
     pub backups_bytes_max: usize,
     /// Maximum concurrent requests; further ones get 429 at once. A client that retries on an HTTP/1 connection before its
     /// `Retry-After` has passed waits for a slot until then.
     pub requests_in_flight_max: usize,
     /// Maximum requests per second of one tenant; further ones get 429.
     pub tenant_rate_max: Option<u32>,
-    /// The same limit for one token in one tenant.
+    /// Maximum requests per second of one token in one tenant; further ones get 429.
     pub token_rate_max: Option<u32>,
-    /// Connections open at once.
+    /// Maximum number of open connections.
     pub connections_max: usize,
     /// Requests that one HTTP/2 connection may have open.
     pub streams_max: u32,
     /// Timeout for a request's headers, and for an idle connection.
     pub header_timeout: Duration,
-    /// Time for a request's body.
+    /// Timeout for receiving a request's body.
     pub body_timeout: Duration,
     /// A connection is closed if its client leaves data unread for this long.
     pub unread_timeout: Duration,

@@ -42,14 +42,18 @@ use crate::tls::{Acceptor, Connection, LogThrottle, Refused, peer_certificate};
 
 /// The pause after an accept fails for lack of descriptors or memory, which avoids a busy loop.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
-/// Time for the refusal to reach a client whose certificate has expired, before its connection is closed.
+/// How long a connection stays open after a 401 for an expired client certificate, so that the response can reach the
+/// client.
 const EXPIRED_CERTIFICATE_LINGER: Duration = Duration::from_secs(1);
-/// Connections that wait to be accepted. Beyond the default of 128, a burst of readers delays or resets those of claims and probes.
+/// How many connections may wait to be accepted. With the default of 128, a burst of readers would delay or reset the
+/// connections of claims and probes.
 const LISTEN_BACKLOG: i32 = 4_096;
-/// Unsent bytes from which the kernel, and TLS, take no more. The kernel would take megabytes, which count against the cgroup.
+/// How many unsent bytes the kernel and the TLS layer each buffer for a connection. By default the kernel would buffer
+/// megabytes, which count against the cgroup's memory limit.
 const SOCKET_UNSENT_BYTES_MAX: u16 = 16 << 10;
 
-/// When each kind of refused connection was last logged. A frequent kind hides no other.
+/// When each kind of refused connection was last logged. The kinds are throttled separately, so that a frequent kind
+/// cannot hide another.
 #[derive(Default)]
 struct RefusalLogThrottles {
     handshake: LogThrottle,
@@ -154,7 +158,8 @@ fn log_connection_task_error(ended: Result<(), JoinError>) {
 }
 
 fn http_connection_builder(limits: &Limits) -> Builder<TokioExecutor> {
-    // Above the limit a head is answered with a problem, above this by hyper with a bare 431.
+    // Set hyper's limit above ours. A request head between the two limits gets a problem document; a larger head gets
+    // hyper's bare 431.
     let head_bytes = limits.head_bytes_max.saturating_mul(4).max(16 << 10);
     let mut builder = Builder::new(TokioExecutor::new());
     builder
@@ -196,13 +201,15 @@ fn set_tcp_user_timeout(stream: &TcpStream, timeout: Duration) -> std::io::Resul
     Ok(())
 }
 
-/// Other systems lack this option, so only the limits on watches and connections apply.
+/// Does nothing, because only Linux has `TCP_USER_TIMEOUT`. Clients that stop reading are then bounded only by the
+/// limits on watches and connections.
 #[cfg(not(target_os = "linux"))]
 fn set_tcp_user_timeout(_stream: &TcpStream, _timeout: Duration) -> std::io::Result<()> {
     Ok(())
 }
 
-/// The connection, if it uses the port's protocol. A plaintext request to an HTTPS port gets an explanation.
+/// Opens a connection on an HTTPS port. Returns `None` if the TLS handshake fails, or if plaintext is refused; a
+/// plaintext client then gets an explanation.
 async fn negotiate_tls_or_plaintext(
     acceptor: &Acceptor,
     stream: TcpStream,
@@ -220,7 +227,8 @@ async fn negotiate_tls_or_plaintext(
             Some(connection)
         }
         Err(Refused::Failed(error)) => {
-            // Only rustls returns `InvalidData`. A load balancer's connection check is not worth logging.
+            // Log only TLS errors, which rustls returns as `InvalidData`. Other errors, such as from a load balancer's
+            // connection check, are not worth logging.
             if error.kind() == ErrorKind::InvalidData {
                 log_refused_connection(&refusals.handshake, from, error);
             }
@@ -230,7 +238,8 @@ async fn negotiate_tls_or_plaintext(
             log_refused_connection(&refusals.protocol, from, "it does not use TLS");
             let written = stream.write_all(https_required_response().as_bytes()).await;
             if written.is_ok() && stream.shutdown().await.is_ok() {
-                // Closing with unread data would reset the connection and discard the response.
+                // Read the rest of the request. Closing the socket with unread data would reset the connection and
+                // discard the response.
                 tokio::io::copy(&mut stream, &mut tokio::io::sink())
                     .await
                     .ok();
@@ -255,7 +264,8 @@ async fn serve_connection(
     let is_plain = matches!(stream, Either::Right(_));
     let has_asked = AtomicBool::new(false);
     let has_asked = &has_asked;
-    // A client whose certificate has expired may have a new one, which takes a new connection.
+    // `expired` closes the connection after a 401 for an expired client certificate. The client may have a new
+    // certificate, which it can present only on a new connection.
     let expired = Arc::new(Notify::new());
     let answering = service_fn(|request: Request<Incoming>| {
         has_asked.store(true, Ordering::Relaxed);
@@ -288,7 +298,8 @@ async fn serve_connection(
         }
     });
     let serving = builder.serve_connection(TokioIo::new(stream), answering);
-    // hyper's own timeout starts only after the first bytes show the HTTP version.
+    // Time out a client that sends no request. hyper's own timeout starts only after the first bytes show the HTTP
+    // version.
     let is_silent = async {
         sleep(limits.header_timeout).await;
         if has_asked.load(Ordering::Relaxed) {

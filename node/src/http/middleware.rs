@@ -42,11 +42,12 @@ pub(super) struct ApiRoute {
     pub(super) metrics: RouteMetrics,
     /// The kind of operation.
     pub(super) kind: OperationKind,
-    /// The authorization that it requires.
+    /// The authorization that the operation requires.
     pub(super) needs: Needs,
-    /// Whether it reads the state, and so must not be served from a damaged one.
+    /// Whether the operation reads the state, and so must not be served from a damaged state.
     pub(super) reads_state: bool,
-    /// It edits or deletes something that has a revision of its own.
+    /// Whether the operation accepts the `If-Revision` header, because it edits or deletes an object that has a
+    /// revision of its own.
     pub(super) takes_if_revision: bool,
 }
 
@@ -55,16 +56,16 @@ pub(super) struct ApiRoute {
 pub(super) enum OperationKind {
     /// Health and metrics, which are served even when the node is too busy.
     Probe,
-    /// Changes nothing.
+    /// An operation that changes nothing.
     Read,
-    /// Changes something: its refusals are logged.
+    /// An operation that changes something. Its refusals are logged.
     Mutation,
-    /// Changes something, and takes `Idempotency-Key`.
+    /// An operation that changes something, and accepts the `Idempotency-Key` header.
     NamedByKey,
 }
 
 impl OperationKind {
-    /// It changes something.
+    /// Whether operations of this kind change something.
     pub(super) fn is_mutation(self) -> bool {
         matches!(self, Self::Mutation | Self::NamedByKey)
     }
@@ -149,12 +150,12 @@ pub(super) async fn serve_request(
 
 fn is_dry_run(uri: &Uri) -> bool {
     let mut parameters = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
-    // The Kubernetes API says `All`.
+    // `/v1` uses `dryRun=true`, and the Kubernetes API uses `dryRun=All`.
     parameters.any(|(name, value)| name == "dryRun" && matches!(&*value, "true" | "All"))
 }
 
-/// Acquires a slot in the tenant's and token's shares, and one among the requests in flight; `None` if the node is too busy. From
-/// here on, the response counts as the tenant's.
+/// Acquires a slot in the tenant's and token's shares, and one among the requests in flight; `None` if the node is too
+/// busy. Also assigns the response's memory to the tenant's account in the budget.
 pub(crate) async fn acquire_request_slots<'a>(
     server: &'a Server,
     call: &ApiRequest,
@@ -177,7 +178,7 @@ pub(crate) async fn acquire_request_slots<'a>(
         .acquire(tenant, token, lane)
         .await;
     let share = share.ok()?;
-    // Boxed, to keep the future of other requests small.
+    // Box the waits, so that they do not enlarge the future of requests that get a slot at once.
     let slot = match server.try_acquire_slot() {
         Some(slot) => slot,
         None if share.may_bypass_in_flight_limit() => {
@@ -188,9 +189,9 @@ pub(crate) async fn acquire_request_slots<'a>(
     Some((share, slot))
 }
 
-/// Handles a request that found no free slot. The first on a connection is rejected at once. A client that retries before its
-/// `Retry-After` waits for a slot until that time: rejecting it in a tight loop would take CPU from admitted requests, while
-/// waiting costs only its headers.
+/// Handles a request that found no free slot. The first such request on a connection is rejected at once. A client that
+/// retries before its `Retry-After` waits for a slot until that time: rejecting it in a tight loop would take CPU from
+/// admitted requests, while waiting costs only its headers.
 async fn queue_early_retry<'a>(
     server: &'a Server,
     call: &ApiRequest,
@@ -203,7 +204,8 @@ async fn queue_early_retry<'a>(
     } else {
         server.acquire_slot_within(early).await
     };
-    // Even with a slot, the client stays queued for as long as it keeps sending.
+    // Renew the retry time even if the request got a slot, so that a client that keeps sending keeps waiting for slots
+    // instead of being rejected.
     let rest = Problem::too_busy().retry_after_seconds()?;
     caller.set_retry_at(server.monotonic_now() + Duration::from_secs(rest.into()));
     slot
@@ -306,7 +308,7 @@ pub(super) fn serve_unrouted(
     response
 }
 
-/// The response, with the headers that every response has.
+/// Turns a handler's result into a response, and adds the headers that every response has.
 pub(crate) fn finalize_response(
     server: &Server,
     answered: HandlerResult,
@@ -323,7 +325,7 @@ pub(crate) fn finalize_response(
     });
     let headers = response.headers_mut();
     RevisionHeaders::add_to_headers_if_absent(headers, || server.revision_headers());
-    // RFC 9111 §4.2.2: without it, a cache may keep a response indefinitely.
+    // Default to `no-store`. Without `Cache-Control`, a cache may keep a response indefinitely (RFC 9111 §4.2.2).
     if !headers.contains_key(CACHE_CONTROL) {
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     }

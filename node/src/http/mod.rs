@@ -1,11 +1,14 @@
 //! The HTTP server: serves the API that the `api` crate defines, from this node's replica.
 //!
-//! 1. A handler has three steps: decode (`api::requests`), call the replica, encode (`api::views`). It makes no policy decisions.
+//! 1. A handler has three steps: decode (`api::requests`), call the replica, encode (`api::views`). It makes no policy
+//!    decisions.
 //! 2. Every operation of `api::routes` is served, and nothing else but the routes that the caller of [`run`] adds.
-//! 3. Every failure is a problem from the error catalogue, even if no handler ran: an unknown path, a wrong method, a panic.
-//! 4. Every wait has a timeout, and no lock is held across one. A request beyond the concurrency limit is rejected at once.
-//! 5. Cancelling a handler at any point is harmless: a proposed write is either applied or not, and a retry with its name shows
-//!    which.
+//! 3. Every failure is a problem from the error catalogue, even if no handler ran: an unknown path, a wrong method, a
+//!    panic.
+//! 4. Every wait has a timeout, and no lock is held across one. A request beyond the concurrency limit is rejected at
+//!    once.
+//! 5. Cancelling a handler at any point is harmless: a proposed write is either applied or not, and a retry with the
+//!    same name shows which.
 //! 6. Every response takes its memory from the node's one `budget`.
 
 pub(crate) mod access;

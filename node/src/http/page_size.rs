@@ -13,7 +13,7 @@ pub(crate) fn total_view_bytes(items: &[impl ViewBytes]) -> u64 {
     items.iter().map(ViewBytes::view_bytes).sum()
 }
 
-/// A page's limit, which the API has already validated.
+/// Converts a page's limit, which the API has already validated, to `usize`.
 pub(super) fn page_limit_to_usize(limit: u64) -> usize {
     usize::try_from(limit).unwrap_or(usize::MAX)
 }

@@ -16,24 +16,24 @@ use super::page_size::{page_limit_to_usize, page_memory_bytes, total_view_bytes}
 use super::server::Server;
 use crate::replica::{Consistency, ReadError, ReadStamp};
 
-/// Claims or allocations read per acquisition of the state's lock: at most 100 µs with a million allocations and cold
-/// CPU caches.
+/// How many claims or allocations are read each time the state's lock is taken. That takes at most 100 µs with a
+/// million allocations and cold CPU caches.
 pub(crate) const ALLOCATIONS_PER_LOCK: usize = 50;
-/// The same for pools, which cost more to read.
+/// How many pools are read each time the state's lock is taken. A pool costs more to read than an allocation.
 pub(crate) const POOLS_PER_LOCK: usize = 32;
 
 /// The requested page of a list.
 pub(super) struct PageRequest<K> {
-    /// The key after which it starts.
+    /// The key after which the page starts. `None` for the first page.
     pub(super) after: Option<K>,
-    /// Maximum items.
+    /// The maximum number of items on the page.
     pub(super) limit: u64,
-    /// Items that are read at once.
+    /// How many items are read each time the state's lock is taken.
     pub(super) items_per_lock: usize,
 }
 
-/// Runs `read_fn` on the state, and returns its result with the state's stamp. The lock is held only for `read_fn`; serialization happens
-/// afterwards.
+/// Waits until the state is fresh enough, runs `read_fn` on it, and returns the result with the revision headers. The
+/// lock is held only for `read_fn`; serialization happens afterwards.
 pub(crate) async fn read_state<T>(
     server: &Server,
     call: &ApiRequest,
@@ -89,10 +89,12 @@ pub(crate) async fn read_state_min_revision<T>(
     }
 }
 
-/// Reads a page of a list with `read_fn`, in steps, so that no claim waits for a whole page. Writes between two steps may or may not
-/// be included. The stamp is that of the first step, so a watch from its revision misses nothing.
+/// Reads a page of a list with `read_fn`, in steps, so that no claim waits for a whole page. Writes between two steps
+/// may or may not be included. The revision headers are from the first step, so a watch from that revision misses
+/// nothing.
 ///
-/// The page ends early when it has used its share of the response budget, or when `read_fn` has examined as many rows as it may.
+/// The page ends early when it has used its share of the response budget, or when `read_fn` has examined as many rows
+/// as it may.
 pub(super) async fn read_page<T: ViewBytes, K>(
     server: &Server,
     call: &ApiRequest,
@@ -124,10 +126,10 @@ pub(super) async fn read_page<T: ViewBytes, K>(
     while is_full && page.items.len() < limit && bytes < bytes_max && page.next.is_some() {
         let step = (limit - page.items.len()).min(page_request.items_per_lock);
         let applied = server.replica().applied();
-        // Claims share this thread.
+        // Yield between two steps, because requests for claims share this thread.
         tokio::task::yield_now().await;
         call.authorization.revalidate(applied)?;
-        // The parent was deleted meanwhile, so the list ends.
+        // An error means that the list's parent, such as its tenant, was deleted meanwhile. End the list.
         let Ok(more) = applied.read(|state| read_fn(state, page.next.as_ref(), step)) else {
             page.next = None;
             break;
@@ -157,7 +159,8 @@ async fn wait_for_revision_and_memory(
     bytes: usize,
 ) -> Result<ReadStamp, Problem> {
     let applied = server.replica().applied();
-    // A client may remember a revision of a lost cluster, which this one never reaches. It gets the newest state instead.
+    // A client may require a revision that a restore has lost, which this cluster never reaches. Such a client gets a
+    // linearizable read instead.
     let is_lost = |revision: u64| {
         revision > applied.at().revision
             && applied.read(|state| state.restore_that_lost(revision).is_some())
@@ -189,7 +192,7 @@ async fn wait_for_revision_and_memory(
         problem
     })?;
     call.meter.reserve(bytes).await?;
-    // The credential was checked before the waits, in an older state than the one that is read.
+    // Check the credential again: it was first checked before the waits, in an older state than the request will read.
     call.authorization.revalidate(server.replica().applied())?;
     Ok(granted)
 }

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use hyper::HeaderMap;
 use hyper::header::{HeaderName, HeaderValue};
 
-/// The header that carries it in and out.
+/// The header that carries the request id, in both requests and responses.
 const REQUEST_ID_HEADER: HeaderName = HeaderName::from_static("x-request-id");
 /// Longest id that a client may give.
 const REQUEST_ID_BYTES_MAX: usize = 128;
@@ -39,7 +39,7 @@ impl RequestId {
         self.0.to_str().expect("it is printable ASCII")
     }
 
-    /// Adds it to the response headers.
+    /// Adds the request id to a response's headers.
     pub(super) fn add_to_headers(self, headers: &mut HeaderMap) {
         headers.insert(REQUEST_ID_HEADER, self.0);
     }

@@ -20,7 +20,7 @@ use super::operations::handler_for_operation;
 use super::server::Server;
 use crate::metrics::http::RouteMetrics;
 
-/// Shorter lists are not compressed.
+/// The response size below which a list is not compressed.
 const GZIP_BYTES_MIN: u64 = 1_024;
 
 /// Routes the API and the web console. Any other request gets a problem document.

@@ -22,11 +22,11 @@ pub(super) struct Scrapes(Arc<Mutex<Renderings>>);
 struct Renderings {
     /// The result of the rendering that is in progress.
     running: Option<Shared<oneshot::Receiver<Arc<Bytes>>>>,
-    /// The newest text, while a client is still reading it.
+    /// The most recently rendered text. The weak reference is valid only while a client is still reading that text.
     last: Weak<Bytes>,
 }
 
-/// One rendering, which several responses may share.
+/// The rendered text of `/metrics`, which several responses may share.
 struct RenderedMetrics(Arc<Bytes>);
 
 impl AsRef<[u8]> for RenderedMetrics {
@@ -50,7 +50,8 @@ impl Scrapes {
             if let Some(last) = last.filter(|last| !charge.try_add(last.len())) {
                 return Some(Bytes::from_owner(RenderedMetrics(last)));
             }
-            // A rendering that has ended and is still listed has panicked.
+            // Join the running rendering, or start one. A rendering that has ended but is still in `running` has
+            // panicked, so it is replaced.
             let running = renderings.running.take();
             let running = running.filter(|running| running.peek().is_none());
             let running = running.unwrap_or_else(|| {

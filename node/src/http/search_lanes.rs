@@ -1,7 +1,8 @@
 //! Limits how many searches run at once, without making a short search wait for a long one.
 //!
-//! Each search occupies a core, and keeps a copy of the pages that change while it runs. So searches are sorted into three
-//! lanes by the number of records that they examine, and each lane runs one search at a time, in order of arrival.
+//! Each search occupies a core, and keeps a copy of the state's memory pages that change while it runs. So searches are
+//! sorted into three lanes by the number of records that they examine, and each lane runs one search at a time, in
+//! order of arrival.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,10 +10,11 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-/// The most records of a search in each lane but the last. On an idle node, a search examines about ten million a second.
+/// For each lane but the last, the maximum number of records that a search in it examines. On an idle node, a search
+/// examines about ten million records a second.
 const LANE_RECORDS_MAX: [u64; 2] = [50_000, 1_000_000];
 
-/// The turn of each lane.
+/// One semaphore for each lane of searches, with a single permit, so that each lane runs one search at a time.
 #[derive(Debug)]
 pub(super) struct SearchLanes([Arc<Semaphore>; LANE_RECORDS_MAX.len() + 1]);
 
@@ -21,7 +23,8 @@ impl SearchLanes {
         Self(std::array::from_fn(|_| Arc::new(Semaphore::new(1))))
     }
 
-    /// Waits for the turn of a search that examines `record_count` records; `None` after `wait_max`.
+    /// Waits for the permit of the lane for a search that examines `record_count` records. Returns `None` if `wait_max`
+    /// passes first.
     pub(super) async fn turn(
         &self,
         record_count: u64,

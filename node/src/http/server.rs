@@ -37,10 +37,10 @@ struct SharedServerState {
     access: AccessControl,
     in_flight: Semaphore,
     fairness: FairShareLimiter,
-    /// Bytes of their bodies.
+    /// The memory for request bodies in progress, with one permit per byte.
     bodies: Semaphore,
     budget: ResponseMemoryBudget,
-    /// KiB of the states that backups keep.
+    /// The memory for the copies of the state that running backups keep, with one permit per KiB.
     backups: Arc<Semaphore>,
     searches: SearchLanes,
     scrapes: Scrapes,
@@ -48,7 +48,8 @@ struct SharedServerState {
     prometheus: &'static PrometheusHandle,
     allocations: AllocationMetrics,
     dropped_lines: Option<DroppedLines>,
-    /// Request ids are this and a number, unique over the cluster's processes.
+    /// The prefix of generated request ids, which a number follows. It is random, so that ids are unique across the
+    /// cluster's processes.
     request_id_prefix: String,
     request_id_next: AtomicU64,
 }
@@ -67,7 +68,7 @@ impl Server {
     ) -> Result<Self, MetricsError> {
         let prometheus = metrics::get_or_install_recorder()?;
         let in_flight = Semaphore::new(limits.requests_in_flight_max.min(Semaphore::MAX_PERMITS));
-        // A body of the maximum size always fits alone.
+        // Raise the total if needed, so that one body of the maximum size always fits.
         let bodies = limits.bodies_bytes_max.max(limits.body_bytes_max);
         let bodies = Semaphore::new(bodies.min(Semaphore::MAX_PERMITS));
         let budget = ResponseMemoryBudget::new(limits.responses_bytes_max);
@@ -130,7 +131,7 @@ impl Server {
         self.0.env.monotonic()
     }
 
-    /// 128 bits for a name that the client left to the server.
+    /// Returns 128 random bits, for example to generate a name that the client left to the server.
     pub(crate) fn random_u128(&self) -> u128 {
         self.0.env.random_u128()
     }
@@ -166,7 +167,7 @@ impl Server {
         acquired.ok()?.ok()
     }
 
-    /// Waits for the turn of a search that examines `record_count` records; `None` on timeout.
+    /// Waits until a search that examines `record_count` records may run. Returns `None` on timeout.
     pub(super) async fn acquire_search_permit(
         &self,
         record_count: u64,
@@ -182,8 +183,8 @@ impl Server {
         timeout(budget::MEMORY_WAIT_TIMEOUT, slots).await.ok()?.ok()
     }
 
-    /// Reserves memory for a body; `None` if none is left. A small body needs none, so batches that wait for the
-    /// response budget cannot keep claims out.
+    /// Reserves memory for a request body, or returns `None` if none is left. A small body needs no reservation, so
+    /// large batches that wait for the response budget cannot block single claims.
     pub(crate) fn try_reserve_body_memory(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
         let bytes_max = self.0.limits.body_bytes_max;
         let bytes = bytes.min(bytes_max).saturating_sub(bytes_max / 256);
@@ -191,7 +192,7 @@ impl Server {
         self.0.bodies.try_acquire_many(bytes).ok()
     }
 
-    /// An id for a request that brought none.
+    /// Generates an id for a request whose client sent none.
     pub(crate) fn generate_request_id(&self) -> RequestId {
         let number = self.0.request_id_next.fetch_add(1, Ordering::Relaxed);
         RequestId::from_prefix_and_number(&self.0.request_id_prefix, number)
@@ -213,7 +214,8 @@ impl Server {
         metrics::render_all_metrics(self.0.prometheus, applied, watches, dropped)
     }
 
-    /// Maintains the metrics and checks for pools that fill up, for as long as it is polled.
+    /// Runs the server's background tasks: the check for pools that fill up, the upkeep of metrics, access control's
+    /// tasks and the event feed.
     pub(super) async fn run_background_tasks(&self) {
         let looking = async {
             let mut watch = PoolExhaustionMonitor::default();
@@ -239,7 +241,7 @@ impl Server {
     }
 }
 
-/// Whole KiB, as a semaphore counts them.
+/// Converts bytes to whole KiB, the unit of the semaphore for backups.
 fn bytes_to_kib(bytes: u64) -> u32 {
     u32::try_from(bytes >> 10).unwrap_or(u32::MAX)
 }

@@ -29,7 +29,7 @@ pub(crate) struct WriteResult {
 }
 
 impl WriteResult {
-    /// The state after the command.
+    /// The revision headers for the state after the command.
     pub(super) fn revision_headers(&self) -> RevisionHeaders {
         RevisionHeaders {
             revision: self.answer.revision,
@@ -38,13 +38,14 @@ impl WriteResult {
         }
     }
 
-    /// The answer as a document for `viewer`, or the refusal as a problem.
+    /// Builds the response that shows the command's result to `viewer`, or returns the refusal as a problem.
     pub(super) fn to_response(&self, viewer: Viewer<'_>) -> HandlerResult {
         self.to_reply(viewer)
             .map(|reply| self.reply_to_response(&reply))
     }
 
-    /// As [`Self::to_response`], before it is encoded.
+    /// Builds the reply that shows the command's result to `viewer`, or returns the refusal as a problem. Unlike
+    /// [`Self::to_response`], it does not encode the reply.
     pub(super) fn to_reply<'a>(&'a self, viewer: Viewer<'a>) -> Result<Reply<'a>, HandlerError> {
         Reply::of(&self.answer, viewer).map_err(|problem| {
             HandlerError::with_revision_headers(
@@ -65,7 +66,7 @@ impl WriteResult {
         }
     }
 
-    /// Adds the details of full or closed pools.
+    /// Adds details to a refusal that was caused by a full or closed pool.
     fn add_pool_details(&self, problem: Problem) -> Problem {
         if let Some((tenant, pool)) = &self.new_closed_pool {
             return problem.with_advice_for_new_pool(tenant, pool);
@@ -78,7 +79,7 @@ impl WriteResult {
         }
     }
 
-    /// The last step of [`Self::to_response`].
+    /// Encodes a reply as the HTTP response, which is the last step of [`Self::to_response`].
     pub(super) fn reply_to_response(&self, reply: &Reply<'_>) -> Response {
         let objects = match &reply.body {
             Body::Batch { results } => results.len(),
@@ -90,7 +91,7 @@ impl WriteResult {
             objects,
             self.revision_headers(),
         );
-        // RFC 9110 §15.3.2: the location of the created object.
+        // If the command created an object, name its path in `Location` (RFC 9110 §15.3.2).
         let location = self.answer.result.as_ref().ok().and_then(reply::location);
         if let Some(location) = location.and_then(|path| HeaderValue::try_from(path).ok()) {
             response.headers_mut().insert(LOCATION, location);
@@ -99,7 +100,7 @@ impl WriteResult {
     }
 }
 
-/// Maximum pools checked for the time at which a block becomes free.
+/// How many full pools are checked at most, to tell a refused client when a block becomes free.
 const EXHAUSTED_POOLS_CHECKED_MAX: usize = 16;
 
 /// The details of pools that were full.
@@ -111,7 +112,8 @@ struct ExhaustedPoolDetails {
 }
 
 impl ExhaustedPoolDetails {
-    /// Reads them from the local state, shortly after the refusal.
+    /// Reads the details of the full pools from the local state, shortly after the refusal. Returns `None` for any
+    /// refusal other than `PoolExhausted`.
     fn from_rejection(
         server: &Server,
         refused: &Rejection,
@@ -158,7 +160,8 @@ pub(crate) async fn propose_command(
     command: Command,
     dry_run: bool,
 ) -> Result<WriteResult, Problem> {
-    // A command cannot be refused once it is applied.
+    // Reserve the response's memory before proposing, because a command cannot be refused for lack of memory once it is
+    // applied.
     let bytes = estimate_result_bytes(server.replica().applied(), &command);
     call.meter.reserve(bytes).await?;
     let selector = match &command {
@@ -206,8 +209,8 @@ pub(crate) async fn propose_command(
     })
 }
 
-/// The closed pool that a rejection names, unless a restore has closed it. A restored pool may lack addresses that are in use, so
-/// no refusal advises opening it.
+/// Returns the tenant and name of the closed pool that a rejection names, or `None` if a restore closed that pool. A
+/// restored pool may lack addresses that are in use, so a refusal must not advise opening it.
 fn find_new_closed_pool(server: &Server, refused: &Rejection) -> Option<(Name, Name)> {
     let Rejection::PoolClosed { tenant, pool } = refused else {
         return None;

@@ -15,8 +15,8 @@ use super::{
 };
 use crate::metrics::http::count_anonymous_request;
 
-/// How stale the state may be for a read of tokens, bindings, the audit log or a backup. A node that
-/// is cut off does not learn of revocations.
+/// The maximum staleness of the state for a read of tokens, bindings, the audit log or a backup. The limit exists
+/// because a node that is cut off from the cluster does not learn of revocations.
 const ADMIN_READ_STALENESS_MS_MAX: u64 = 3_000;
 
 impl AccessControl {
@@ -35,7 +35,7 @@ impl AccessControl {
         if needs == Needs::Nothing {
             return Ok(());
         }
-        // The status of the cluster is needed most when there is no leader.
+        // Exempt the cluster's status from the staleness limit, because operators need it most when there is no leader.
         admitted.staleness_ms_max = self
             .staleness_ms_max
             .filter(|_| access_request.operation != "cluster_show");
@@ -66,7 +66,8 @@ impl AccessControl {
         Ok(())
     }
 
-    /// Accepts only the bootstrap token while the state is too old for access control.
+    /// Accepts only the bootstrap token, while the cluster's state version is too old for access control. If access
+    /// control is merely not enabled yet, every request gets `no_leader`.
     async fn authenticate_bootstrap_token_only(
         &self,
         headers: &HeaderMap,
@@ -79,7 +80,8 @@ impl AccessControl {
         if !self.awaits_upgrade() {
             return Err(waiting());
         }
-        // A node that is replaying an old log must not treat that state as current.
+        // Catch up and check again: a node that is replaying an old log must not mistake an old state version for the
+        // current one.
         self.catch_up().await?;
         if !self.awaits_upgrade() {
             return Err(waiting());
@@ -97,7 +99,7 @@ impl AccessControl {
         })
     }
 
-    /// The credential that permits the request.
+    /// Returns the caller's credential that permits the request, or the refusal if the caller has no such credential.
     fn find_permitting_credential(
         &self,
         identity: &CallerIdentity,
@@ -113,12 +115,14 @@ impl AccessControl {
             let node = grant.node.as_ref().or(identity.node.as_ref());
             tenant == Some(&grant.tenant)
                 && node.is_some_and(|node| {
-                    // For a write, the state machine decides. A restore reads the history first.
+                    // A write with the access role `node` passes here, because the state machine checks it.
+                    // `claim_restore` is checked like a read, because it reads the history first.
                     (permission != Permission::Read && access_request.operation != "claim_restore")
                         || access_request.is_within_node_scope(grant, node, self.replica.applied())
                 })
         };
-        // Some claims need an operator, which only their body shows.
+        // Prefer a credential with the permission `Manage`. Some claims require it, and only the request's body, which
+        // is not read yet, shows that.
         let operator = (permission == Permission::Claim).then(|| covering(Permission::Manage));
         let permitting = operator
             .flatten()

@@ -19,7 +19,8 @@ use crate::replica::Consistency;
 const CREDENTIAL_CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
 /// The maximum size of a token.
 const TOKEN_BYTES_MAX: usize = 16 << 10;
-/// How long a connection's identity is cached. Newly granted roles take effect on it after at most this long.
+/// How long a connection caches its caller's identity. A newly granted access role takes effect on an open connection
+/// after at most this long.
 const IDENTITY_CACHE_TTL_MS: u64 = 5_000;
 
 impl AccessControl {
@@ -80,7 +81,8 @@ impl AccessControl {
         let name = shown.certificate_name.ok_or_else(|| {
             Problem::unauthenticated("Send a token: `Authorization: Bearer TOKEN`.")
         })?;
-        // The handshake has checked that once, but connections last, and sessions are resumed.
+        // The TLS handshake checked the certificate's expiry only once. Check it for each request, because connections
+        // stay open and TLS sessions are resumed.
         let ends_at_ms = shown.cert_expires_at_ms;
         if ends_at_ms.is_some_and(|end| end <= self.env.wall_ms()) {
             let detail = "The client certificate of this connection, or one of its chain, has expired. Connect again with a new one.";
@@ -102,7 +104,7 @@ impl AccessControl {
         // Unknown and expired tokens get the same message.
         let refused = || Problem::unauthenticated("The token is unknown, revoked or expired.");
         let bearer = [Bearer::Token(hash_token(token))];
-        // A token that cannot be one of ours is rejected without asking the leader.
+        // Look up a malformed token only in the local state, so that it is rejected without asking the leader.
         let mut credentials = if is_well_formed_token(token) {
             self.credentials_of(&bearer).await?
         } else {
@@ -136,8 +138,8 @@ impl AccessControl {
         })
     }
 
-    /// The caller's credentials. If none is known locally, this node catches up first, since one may have just been created. If it
-    /// cannot, the caller should try another node.
+    /// Returns the credentials that match `bearers`. If the local state has none, this node catches up and looks again,
+    /// since a credential may have just been created. If catching up fails, the client should try another node.
     pub(super) async fn credentials_of(&self, bearers: &[Bearer]) -> Result<Vec<Held>, Problem> {
         let here = self.local_credentials(bearers);
         if !here.is_empty() || self.allows_anonymous() {
@@ -147,7 +149,7 @@ impl AccessControl {
         Ok(self.local_credentials(bearers))
     }
 
-    /// Waits until this node has applied everything that was committed before.
+    /// Waits until this node has applied every entry that was committed before the call.
     pub(super) async fn catch_up(&self) -> Result<(), Problem> {
         let waiting = self.catching_up.try_acquire();
         let _waiting = waiting.map_err(|_| Problem::too_busy())?;
@@ -170,7 +172,7 @@ impl AccessControl {
     }
 }
 
-/// The token in the header `Authorization`, if there is that header.
+/// Returns the bearer token in the `Authorization` header, or `None` if the request has no such header.
 pub(super) fn bearer_token(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
     let mut values = headers.get_all(AUTHORIZATION).iter();
     let Some(value) = values.next() else {
@@ -193,12 +195,13 @@ pub(super) fn bearer_token(headers: &HeaderMap) -> Result<Option<&str>, Problem>
     Err(Problem::unauthenticated(detail))
 }
 
-/// The client certificate of a request's connection.
+/// What a request's connection contributes to authentication: its client certificate, its cached token and a front
+/// proxy's user.
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::http) struct ConnectionCredentials<'a> {
-    /// The common name of its certificate.
+    /// The common name of the client certificate.
     pub(in crate::http) certificate_name: Option<&'a str>,
-    /// When that certificate expires, in wall time.
+    /// When the client certificate expires, in wall time.
     pub(in crate::http) cert_expires_at_ms: Option<u64>,
     pub(in crate::http) last_token: Option<&'a TokenCache>,
     /// The user for whom a verified front proxy acts. The connection's own certificate and token are then ignored.

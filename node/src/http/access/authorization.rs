@@ -12,26 +12,29 @@ use raft_store::AppliedState;
 
 use super::CallerIdentity;
 
-/// A revision that never comes.
+/// The first visible revision of a request that may see nothing. The state never reaches this revision.
 const NO_VISIBLE_REVISION: u64 = u64::MAX;
 
 /// The authorization of a request.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RequestAuthorization {
     pub(crate) identity: Option<Arc<CallerIdentity>>,
-    /// For the state machine; `None` while access control is off.
+    /// The credential that the request's commands carry, so that the state machine can check it again. `None` while
+    /// access control is off.
     pub(crate) credential: Option<PresentedCredential>,
     /// The tenant for which the credential was presented.
     pub(super) tenant: Option<Name>,
-    /// How stale the state may be that this request reads, whatever the caller accepts.
+    /// The maximum staleness of the state that this request reads, even if the caller accepts more. `None` for no
+    /// limit.
     pub(in crate::http) staleness_ms_max: Option<u64>,
 }
 
 impl RequestAuthorization {
-    /// Checks the credential again, in a state that may be newer than the one that authorized the request.
+    /// Checks the request's credential again, in a state that may be newer than the state that authorized the request.
     ///
     /// # Errors
-    /// `unauthenticated` if it was revoked; `tenant_not_found` if its role ended with its tenant.
+    /// `unauthenticated` if the credential was revoked; `tenant_not_found` if its access role ended with the deletion
+    /// of its tenant.
     pub(in crate::http) fn revalidate(&self, applied: &AppliedState) -> Result<(), Problem> {
         let Some(identity) = self
             .identity
@@ -57,7 +60,8 @@ impl RequestAuthorization {
         })
     }
 
-    /// The first revision that the request may see. An earlier one may be of another tenant of the same name.
+    /// Returns the first revision that the request may see. Earlier revisions may belong to a deleted tenant of the
+    /// same name.
     pub(crate) fn first_visible_revision(&self, state: &State) -> u64 {
         let from = |credential: &PresentedCredential| {
             state.credential_sees_from(credential.id, self.tenant.as_ref())
@@ -68,7 +72,8 @@ impl RequestAuthorization {
             .unwrap_or(NO_VISIBLE_REVISION)
     }
 
-    /// Removes other tenants' names from rejections. Users of a shared pool know its owner, but not each other.
+    /// Removes other tenants' names from rejections. The tenants that claim from a shared pool may know the pool's
+    /// tenant, but not each other.
     pub(in crate::http) fn redact_other_tenants(&self, result: &mut Result<Outcome, Rejection>) {
         match result {
             Ok(Outcome::Batch(results)) => results
@@ -106,7 +111,7 @@ impl RequestAuthorization {
     }
 }
 
-/// A tenant that the caller may not see is reported as not found.
+/// Returns `tenant_not_found` for a tenant that the caller may not see, as if the tenant did not exist.
 pub(super) fn hidden_tenant_problem(tenant: &Name, revision: u64) -> Problem {
     let tenant = tenant.clone();
     Problem::from_rejection(

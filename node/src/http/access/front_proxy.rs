@@ -1,4 +1,5 @@
-//! Identifies the users for whom a kube-apiserver asks. Their role bindings have the issuer `front-proxy`.
+//! Identifies the users on whose behalf a kube-apiserver forwards requests. Their role bindings have the issuer
+//! `front-proxy`.
 
 use allocator::access::{self, Bearer};
 use api::kube::FRONT_PROXY_ISSUER;

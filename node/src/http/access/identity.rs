@@ -14,21 +14,21 @@ pub(crate) struct CallerIdentity {
     /// The caller's name in the history and the audit log.
     pub(in crate::http) actor: Box<str>,
     pub(super) credentials: Vec<Held>,
-    /// The host that the caller's token names.
+    /// The Kubernetes node that the caller's JWT names, if any.
     pub(super) node: Option<Name>,
     /// When the caller's token or certificate expires, in wall time.
     pub(in crate::http) ends_at_ms: Option<u64>,
 }
 
 impl CallerIdentity {
-    /// All of the caller's roles.
+    /// All of the caller's access roles.
     pub(crate) fn grants(&self) -> impl Iterator<Item = &Grant> {
         self.credentials
             .iter()
             .flat_map(|credential| &credential.spec.grants)
     }
 
-    /// The first credential with such a grant.
+    /// Returns the caller's first credential that has a grant for which `is_wanted` is true.
     pub(super) fn credential_with(&self, is_wanted: impl Fn(&Grant) -> bool) -> Option<&Held> {
         let mut credentials = self.credentials.iter();
         credentials.find(|credential| credential.spec.grants.iter().any(&is_wanted))
@@ -39,18 +39,20 @@ impl CallerIdentity {
         self.grants().map(Grant::tenant).collect()
     }
 
-    /// Whether the caller has a role in that tenant.
+    /// Whether the caller has an access role in `tenant`, or in all tenants.
     pub(super) fn has_role_in_tenant(&self, tenant: &Name) -> bool {
         let mut tenants = self.grants().map(Grant::tenant);
         tenants.any(|own| own.is_none_or(|own| own == tenant))
     }
 
-    /// The key of the caller's share of concurrent requests. Each host of a service account has its own.
+    /// The key of the caller's share of concurrent requests. A service account has a separate share for each host on
+    /// which it runs.
     pub(in crate::http) fn fairness_key(&self) -> Requester {
         Requester::of((&self.actor, self.node.as_ref().map(Name::as_str)))
     }
 
-    /// A credential, with the caller's others that have roles in pools of the tenant.
+    /// Returns `credential` in the form that a command carries. The result also lists the caller's other credentials
+    /// that may claim from specific pools of `tenant`, because such access roles add up.
     pub(super) fn presented_credential(
         &self,
         credential: &Held,

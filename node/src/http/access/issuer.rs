@@ -8,42 +8,42 @@ use serde::Deserialize;
 
 use crate::fetch::{FetchError, HttpFetcher, UrlOrigin};
 
-/// The standard claim of the subject, which is unique within an issuer.
+/// The standard JWT claim for the subject. Its value is unique within an issuer.
 pub(super) const SUBJECT_CLAIM: &str = "sub";
 
 /// An issuer whose tokens are accepted, parsed from `ISSUER,KEY=VALUE,…`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Issuer {
-    /// As its tokens name it.
+    /// The issuer's name, as it appears in the JWT claim `iss`.
     pub(super) name: String,
     /// The accepted audiences.
     pub(super) audiences: Vec<String>,
     pub(super) keys: JwksSource,
-    /// The CA for its URL. Defaults to the system's root certificates.
+    /// The CA file for HTTPS requests to the issuer. `None` uses the system's root certificates.
     pub(super) authority: Option<PathBuf>,
-    /// A file with the bearer token that its URL requires.
+    /// A file with the bearer token that the issuer's URL requires.
     pub(super) token: Option<PathBuf>,
-    /// The proxy for its URLs.
+    /// The HTTP proxy for requests to the issuer.
     proxy: Option<Proxy>,
-    /// The claim that has the groups: a name, or a path with dots.
+    /// The JWT claim that lists the caller's groups: a name, or a path with dots.
     pub(super) groups: String,
-    /// The claim that has the subject, in the same form.
+    /// The JWT claim that contains the subject: a name, or a path with dots.
     pub(super) subject: String,
-    /// The client ID with which the console signs users in. It is also an audience.
+    /// The client ID with which the console signs users in. The ID is also an accepted audience.
     pub(super) client: Option<String>,
-    /// A file with that client's secret.
+    /// A file with the client secret for single sign-on.
     pub(super) secret: Option<PathBuf>,
-    /// How that secret is sent. By default, the discovery document decides.
+    /// How the client secret is sent to the token endpoint. If `None`, the issuer's discovery document decides.
     pub(super) auth: Option<ClientAuthMethod>,
-    /// The scopes that the console requests besides `openid`.
+    /// The OAuth scopes that the console requests besides `openid`.
     pub(super) scopes: Vec<String>,
 }
 
 /// Where an issuer's keys come from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum JwksSource {
-    /// The `jwks_uri` of its discovery document.
+    /// The `jwks_uri` of the issuer's discovery document.
     Discovery,
     File(PathBuf),
     Url(String),
@@ -64,29 +64,30 @@ pub enum InvalidIssuer {
     /// The audience is missing.
     #[error("`{0}` has no audience; add `,audience=ipamd`, and issue tokens for that audience")]
     NoAudience(String),
-    /// The keys must come from a trusted source.
+    /// The URL from which the keys would be fetched is neither https nor on this host, so they could be tampered with.
     #[error(
         "`{0}` is not an https URL; specify the key set with `,keys=FILE` or `,keys=https://…`"
     )]
     NoKeys(String),
-    /// A part is unknown.
+    /// A `KEY=VALUE` part has an unknown key or an empty value.
     #[error(
         "`{0}` is not one of audience=, keys=, ca=, token=, proxy=, groups=, subject=, client=, secret=, auth= and scope="
     )]
     Part(String),
-    /// A part is repeated, so one value would have no effect.
+    /// A key that takes one value is given twice, so one of the values would have no effect.
     #[error("`{0}=` is given twice")]
     Repeated(String),
-    /// A part of single sign-on lacks the client ID.
+    /// `secret=` or `scope=` is given without `client=`.
     #[error("`{0}` has secret= or scope=, which are for single sign-on; add `,client=ID`")]
     NoClient(String),
-    /// The provider's endpoints must come from a trusted source.
+    /// `client=` is given, but the issuer's URL is neither https nor on this host, so its discovery document could be
+    /// tampered with.
     #[error("`{0}` is not an https URL, which client= requires")]
     NoDiscovery(String),
-    /// The method is unknown.
+    /// The value of `auth=` is unknown.
     #[error("`auth={0}` is neither auth=client_secret_basic nor auth=client_secret_post")]
     AuthMethod(String),
-    /// A public client has no secret to send.
+    /// `auth=` is given without `secret=`, so there is no client secret to send.
     #[error("`{0}` has auth=, which says how the client secret is sent; add `,secret=FILE`")]
     NoSecret(String),
     /// The proxy cannot be used.
@@ -95,7 +96,7 @@ pub enum InvalidIssuer {
 }
 
 impl Issuer {
-    /// An HTTP client for its URLs.
+    /// Returns an HTTP client for requests to the issuer, with the configured CA, token and proxy.
     pub(super) fn fetcher(&self) -> Result<HttpFetcher, FetchError> {
         let fetcher = HttpFetcher::new(self.authority.as_deref(), self.token.as_deref())?;
         Ok(fetcher.with_proxy(&self.proxy.clone().unwrap_or_default()))

@@ -28,12 +28,12 @@ const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 pub(super) struct VerifiedJwtClaims {
     issuer: Box<str>,
     pub(super) subject: Box<str>,
-    /// The claim that has the subject.
+    /// The name of the JWT claim from which `subject` was read.
     subject_claim: Box<str>,
-    /// The claim `sub`, whichever claim has the subject.
+    /// The value of the JWT claim `sub`, even if `subject` was read from another JWT claim.
     sub: Option<Box<str>>,
     groups: Vec<Box<str>>,
-    /// The claim in which the groups were looked for.
+    /// The name of the JWT claim in which the groups were looked for.
     groups_claim: Box<str>,
     /// Whether the issuer left the groups out, and says where to fetch them.
     has_group_overage: bool,
@@ -79,7 +79,8 @@ struct UnverifiedClaims {
     events: Value,
 }
 
-/// `jsonwebtoken`'s header type cannot name an algorithm that it does not know.
+/// The header of a JWT. `jsonwebtoken`'s own header type fails on an algorithm that it does not know, so an error
+/// message could not name that algorithm.
 #[derive(Deserialize)]
 struct JwtHeader {
     alg: String,
@@ -96,9 +97,9 @@ impl JwtHeader {
 
 /// Why a token was not decoded.
 enum DecodeFailure {
-    /// None of the keys verifies it. A newer key may.
+    /// None of the known keys verifies the token. A newer key may.
     Key(&'static str),
-    /// No other key would help.
+    /// The token itself is invalid, so no other key would help.
     Token(&'static str),
 }
 
@@ -126,7 +127,7 @@ impl JwtIssuers {
         issuers
     }
 
-    /// Refreshes their keys for as long as it is polled.
+    /// Refreshes the signing keys of all issuers. Never returns.
     pub(super) async fn refresh_loop(&self) {
         join_all(self.0.iter().map(|(_, keys)| keys.refresh_loop())).await;
     }
@@ -136,7 +137,7 @@ impl JwtIssuers {
         self.0.iter().for_each(|(_, keys)| keys.request_reload());
     }
 
-    /// The entries of the issuer with that name.
+    /// Returns the `--jwt-issuer` entries for the issuer `name`. An issuer may be configured more than once.
     pub(super) fn entries_of(&self, name: &str) -> impl Iterator<Item = &Issuer> {
         let entries = self.0.iter().map(|(issuer, _)| issuer);
         entries.filter(move |issuer| issuer.name == name)
@@ -148,10 +149,11 @@ impl JwtIssuers {
         claims.all(|claim| Some(claim) == first)
     }
 
-    /// The bearers whose bindings match a token.
+    /// Returns the subjects and groups by which role bindings can match a token.
     ///
-    /// Equal text in two claims may stand for two callers: a user could choose a script's `sub` as their username. So a binding that
-    /// names no claim matches only `sub`, unless all entries of its issuer agree on the claim.
+    /// Equal text in two JWT claims may stand for two callers: a user could choose a script's `sub` as their username.
+    /// So a subject's binding that names no JWT claim matches only `sub`, unless all `--jwt-issuer` entries of its
+    /// issuer read the subject from the same JWT claim.
     pub(super) fn bearers_of(&self, token: &VerifiedJwtClaims) -> Vec<Bearer> {
         let identity = |name: &str, claim: Option<&str>| Identity {
             issuer: token.issuer.clone(),
@@ -192,7 +194,8 @@ impl JwtIssuers {
             |reason: &str| Problem::unauthenticated(format!("The token is not valid: {reason}."));
         let UnverifiedClaims { iss, aud, events } =
             insecure_decode_claims(token).map_err(|_| invalid(MALFORMED_TOKEN_REASON))?;
-        // One issuer may be configured twice, such as for the console and for scripts. The audience tells them apart.
+        // Prefer the issuer's entry that accepts the token's audience. An issuer may be configured twice, such as for
+        // the console and for scripts.
         let audiences = aud.as_array().map_or(slice::from_ref(&aud), Vec::as_slice);
         let is_audience = |name: &String| audiences.iter().any(|it| it == name);
         let known = self.0.iter().filter(|(issuer, _)| issuer.name == iss);
@@ -212,7 +215,8 @@ impl JwtIssuers {
         validation.set_required_spec_claims(&["exp", "iss", "aud", "sub"]);
         let id = header.kid.as_deref();
         let mut decoded = decode_with_any_key(token, &keys.find(id), &validation);
-        // Some issuers keep the id when they replace a key, so a known id is no proof that the key is current.
+        // If no known key verifies the token, reload the keys and try again, even if the key id is known: some issuers
+        // keep the id when they replace a key.
         if matches!(decoded, Err(DecodeFailure::Key(_))) {
             let current = keys.reload_and_find(id).await;
             let current = current.map_err(|why| keys_unavailable_problem(issuer, why))?;
@@ -231,7 +235,8 @@ impl Issuer {
     fn to_verified_claims(&self, claims: &JwtClaims) -> Result<VerifiedJwtClaims, String> {
         let subject = jwt_claim_at_path(&claims.others, &self.subject).and_then(Value::as_str);
         let subject = subject.ok_or_else(|| format!("it has no claim `{}`", self.subject))?;
-        // As in Kubernetes: anyone could enter another user's address at a provider that does not verify it.
+        // Refuse an unverified email address as the subject, as Kubernetes does. At a provider that does not verify
+        // addresses, anyone could enter another user's address.
         let verified = claims.others.get("email_verified");
         if self.subject == "email" && verified.is_some_and(|it| *it != true && it != "true") {
             return Err("its email address is not verified".to_owned());
@@ -241,7 +246,8 @@ impl Issuer {
             Some(Value::String(group)) => vec![group.as_str()],
             _ => Vec::new(),
         };
-        // Entra ID then sends a distributed claim (OpenID Connect Core §5.6.2), or `hasgroups` in the implicit flow.
+        // If a user has too many groups, Entra ID leaves them out of the token. It sends a distributed JWT claim
+        // instead (OpenID Connect Core §5.6.2), or `hasgroups` in the implicit flow.
         let distributed = claims.others.get("_claim_names");
         let is_elsewhere = distributed.is_some_and(|names| names.get(&self.groups).is_some())
             || (self.groups == "groups" && claims.others.get("hasgroups") == Some(&json!(true)));
@@ -271,8 +277,9 @@ impl Issuer {
     }
 }
 
-/// A logout token has the issuer, audience and signature of an ID token. Its event marks it, and its type may (`OpenID` Connect
-/// Back-Channel Logout 1.0, section 2.4).
+/// Whether a JWT is a logout token, which has the same issuer, audience and signature as an ID token. A logout token
+/// always has the logout event, and may have the type `logout+jwt` (`OpenID` Connect Back-Channel Logout 1.0, section
+/// 2.4).
 fn is_logout_token(header: &JwtHeader, events: &Value) -> bool {
     let media_type = header.typ.as_deref().unwrap_or_default().to_lowercase();
     media_type.trim_start_matches("application/") == "logout+jwt"
@@ -297,8 +304,8 @@ fn decode_with_any_key(
     Err(failure)
 }
 
-/// The claim of that name, or else at that path. Names may contain dots themselves, as in
-/// `https://example.com/groups` or `resource_access.my.client.roles`.
+/// Returns the JWT claim named `path`, or else the nested value at that dotted path. Names may contain dots themselves,
+/// as in `https://example.com/groups` or `resource_access.my.client.roles`.
 fn jwt_claim_at_path<'a>(claims: &'a Map<String, Value>, path: &str) -> Option<&'a Value> {
     claims.get(path).or_else(|| {
         path.match_indices('.').find_map(|(dot, _)| {
@@ -308,7 +315,8 @@ fn jwt_claim_at_path<'a>(claims: &'a Map<String, Value>, path: &str) -> Option<&
     })
 }
 
-/// `stale` is the 503 on which every released client tries the next node.
+/// Returns the problem for a token that this node lacks the keys to verify. Its code is `stale`, because every released
+/// client tries the next node after that 503.
 fn keys_unavailable_problem(issuer: &Issuer, why: SigningKeysUnavailable) -> Problem {
     let name = &issuer.name;
     let cause = match why {

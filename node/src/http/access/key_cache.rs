@@ -11,14 +11,15 @@ use super::issuer::{Issuer, JwksSource};
 
 const JWKS_CACHE_DIRECTORY: &str = "issuer-keys";
 
-/// The file of one issuer.
+/// The path of the file that caches one issuer's key set.
 #[derive(Debug)]
 pub(super) struct JwksFileCache(PathBuf);
 
 impl JwksFileCache {
-    /// `None` if the keys come from a file anyway.
+    /// Returns the cache for an issuer's keys, or `None` if the issuer's keys are read from a local file anyway.
     pub(super) fn for_issuer(issuer: &Issuer, data_dir: &Path) -> Option<Self> {
-        // The source is part of the name: keys from a source that was replaced are not used.
+        // Hash the keys' source into the file name, so that cached keys are not used after the operator has configured
+        // another source.
         let source = match &issuer.keys {
             JwksSource::File(_) => return None,
             JwksSource::Url(url) => url.as_str(),
@@ -40,7 +41,7 @@ impl JwksFileCache {
         let written = spawn_blocking(move || replace_file_atomically(&path, &set)).await;
         if let Err(error) = written.map_err(io::Error::other).flatten() {
             tracing::warn!(%error, path = %self.0.display(), "an issuer's keys cannot be saved");
-            // The old set may have keys that the issuer has withdrawn.
+            // Remove the previously cached key set, because it may have keys that the issuer has withdrawn.
             fs::remove_file(&self.0).ok();
         }
     }

@@ -1,7 +1,7 @@
 //! Loads an issuer's key set from a file, from a URL, or by `OpenID` Connect Discovery.
 //!
-//! The token of `token=` is sent only to the origin (scheme, host and port) that the operator
-//! named: that of `keys=URL`, or else that of the issuer.
+//! The token of `token=` is sent only to the origin (scheme, host and port) that the operator named: the origin of
+//! `keys=URL` if that is given, or else the issuer's origin.
 
 use std::io;
 use std::path::PathBuf;
@@ -48,21 +48,23 @@ pub(super) enum JwksLoadError {
     Malformed(#[source] serde_json::Error),
 }
 
-/// `OpenID` Connect Discovery 1.0, section 3.
+/// An issuer's discovery document (`OpenID` Connect Discovery 1.0, section 3).
 #[derive(Deserialize)]
 pub(super) struct OidcDiscoveryDocument {
     issuer: String,
     jwks_uri: String,
-    /// Kubernetes' document has neither endpoint.
+    /// The URL at which users sign in. This and the token endpoint are optional, because Kubernetes' discovery document
+    /// has neither.
     pub(super) authorization_endpoint: Option<String>,
     pub(super) token_endpoint: Option<String>,
     pub(super) token_endpoint_auth_methods_supported: Option<Vec<String>>,
-    /// RFC 9207 §3. Any type is accepted, so that a mistake here does not keep the keys from loading.
+    /// `true` if the provider sends `iss` in its authorization responses (RFC 9207 §3). Any JSON type is accepted, so
+    /// that a provider's mistake here does not keep the keys from loading.
     #[serde(default)]
     pub(super) authorization_response_iss_parameter_supported: Value,
 }
 
-/// The issuer's key set, unparsed.
+/// Reads or fetches the issuer's key set, and returns it unparsed.
 pub(super) async fn load_jwks(issuer: &Issuer) -> Result<Vec<u8>, JwksLoadError> {
     let fetcher = || issuer.fetcher().map_err(JwksLoadError::Setup);
     match &issuer.keys {
@@ -78,7 +80,7 @@ pub(super) async fn load_jwks(issuer: &Issuer) -> Result<Vec<u8>, JwksLoadError>
     }
 }
 
-/// The discovery document of the issuer with that name.
+/// Fetches the discovery document of the issuer `name`.
 pub(super) async fn fetch_oidc_discovery(
     fetcher: &HttpFetcher,
     name: &str,
@@ -90,7 +92,7 @@ pub(super) async fn fetch_oidc_discovery(
     let document = fetch_url(fetcher, &url, name).await?;
     let found: OidcDiscoveryDocument =
         serde_json::from_slice(&document).map_err(|error| JwksLoadError::Discovery(url, error))?;
-    // Section 4.3: the two must be identical.
+    // The document must name exactly the configured issuer (OpenID Connect Discovery 1.0, section 4.3).
     if found.issuer != name {
         return Err(JwksLoadError::OtherIssuer(found.issuer));
     }
@@ -103,7 +105,8 @@ async fn discover_jwks(fetcher: &HttpFetcher, issuer: &Issuer) -> Result<Vec<u8>
     if !is_https_or_loopback(&found.jwks_uri) {
         return Err(JwksLoadError::Insecure(found.jwks_uri));
     }
-    // Kubernetes names its advertised address here, and requires the token there.
+    // Kubernetes' `jwks_uri` has the API server's advertised address and requires the token, but the token is sent only
+    // to the issuer's origin. So try the same path at the issuer's origin first.
     if issuer.token.is_some()
         && found.jwks_uri.ends_with(KUBERNETES_JWKS_PATH)
         && let Some(own) = UrlOrigin::from_url(name)
@@ -115,7 +118,7 @@ async fn discover_jwks(fetcher: &HttpFetcher, issuer: &Issuer) -> Result<Vec<u8>
     fetch_url(fetcher, &found.jwks_uri, name).await
 }
 
-/// Fetches `url`. The token goes only to the origin of `trusted`.
+/// Fetches `url`. The fetcher's bearer token is sent only to the origin of the URL `trusted`.
 async fn fetch_url(
     fetcher: &HttpFetcher,
     url: &str,

@@ -17,22 +17,22 @@ use super::key_source::{self, JwksLoadError};
 use crate::error_chain::format_error_chain;
 use crate::metrics::issuers as metrics;
 
-/// How often a file is read, and a failed fetch is retried.
+/// How often a local key set file is read again, and how soon a failed fetch of a key set is retried.
 const JWKS_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const JWKS_FETCH_INTERVAL: Duration = Duration::from_mins(5);
-/// The minimum time between two attempts, whichever keys the tokens name.
+/// The minimum time between two loads of an issuer's keys, however many tokens with unknown keys arrive.
 const JWKS_RELOAD_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// How long a request waits for a key that is not known yet.
 const JWKS_RELOAD_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many requests may wait. They do not count as requests in flight.
+/// How many requests may wait for a reload of an issuer's keys. Waiting requests do not count as requests in flight.
 const JWKS_RELOAD_WAITERS_MAX: usize = 256;
 
 /// Why this node cannot tell whether a token is valid. Another node may be able to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SigningKeysUnavailable {
-    /// It has no key of the issuer.
+    /// This node has no key of the issuer.
     NoKeys,
-    /// It lacks the token's key, and cannot ask the issuer.
+    /// This node lacks the token's key, and cannot fetch the issuer's current keys.
     Outdated,
 }
 
@@ -45,9 +45,9 @@ struct JwtSigningKey {
 #[derive(Debug, Default)]
 struct SigningKeysState {
     keys: Vec<JwtSigningKey>,
-    /// When the last finished attempt began.
+    /// When the last finished attempt to load the keys began.
     attempted: Option<Instant>,
-    /// Why that attempt failed.
+    /// Why the last attempt to load the keys failed. `None` if it succeeded.
     problem: Option<String>,
 }
 
@@ -79,8 +79,8 @@ impl IssuerSigningKeys {
         }
     }
 
-    /// Reloads the keys, so that the first token of a new key is valid, and returns those that `find` then has. Empty if the
-    /// issuer has no such key.
+    /// Reloads the issuer's keys, so that even the first token signed with a new key is accepted, and returns the keys
+    /// that match `id`. The list is empty if the issuer has no such key.
     pub(super) async fn reload_and_find(
         &self,
         id: Option<&str>,
@@ -109,7 +109,8 @@ impl IssuerSigningKeys {
         }
     }
 
-    /// The keys with that id, or all if the token names none.
+    /// Returns the keys that may have signed a token with the key id `id`: keys with that id or without an id, or all
+    /// keys if `id` is `None`.
     pub(super) fn find(&self, id: Option<&str>) -> Vec<DecodingKey> {
         let known = self.known.borrow();
         let is_meant =
@@ -118,7 +119,7 @@ impl IssuerSigningKeys {
         keys.map(|key| key.key.clone()).collect()
     }
 
-    /// Triggers a reload of the keys before the next period.
+    /// Triggers a reload of the keys, without waiting for the next periodic refresh.
     pub(super) fn request_reload(&self) {
         self.wanted.notify_one();
     }
@@ -137,7 +138,7 @@ impl IssuerSigningKeys {
         ))
     }
 
-    /// Refreshes the keys for as long as it is polled.
+    /// Reloads the keys periodically and on request. Never returns.
     pub(super) async fn refresh_loop(&self) {
         loop {
             let succeeded = self.try_reload().await;
@@ -159,7 +160,8 @@ impl IssuerSigningKeys {
     async fn try_reload(&self) -> bool {
         let attempted = Some(Instant::now());
         let (keys, problem) = match self.load().await {
-            // An empty set replaces the old one too: the issuer has withdrawn those keys.
+            // An empty key set is reported as a problem, but still replaces the old keys, because the issuer has
+            // withdrawn them.
             Ok(keys) if keys.is_empty() => {
                 let problem = "its key set has no supported signing key";
                 (Some(keys), Some(problem.to_owned()))
@@ -194,7 +196,8 @@ impl IssuerSigningKeys {
     }
 }
 
-/// The keys of a set that verify signatures. Keys of unknown types are skipped (RFC 7517 §5).
+/// Parses a JSON Web Key Set, and returns its keys that verify signatures. Keys of unknown types are skipped (RFC 7517
+/// §5).
 fn parse_signing_keys(set: &[u8]) -> serde_json::Result<Vec<JwtSigningKey>> {
     #[derive(Deserialize)]
     struct JwksDocument {
@@ -204,7 +207,7 @@ fn parse_signing_keys(set: &[u8]) -> serde_json::Result<Vec<JwtSigningKey>> {
     let keys = set.keys.into_iter().filter_map(|mut key| {
         normalize_key_integers(&mut key)?;
         let key: Jwk = serde_json::from_value(key).ok()?;
-        // Keycloak lists its encryption keys, too (RFC 7517 §4.2).
+        // Skip keys that are not for signatures (RFC 7517 §4.2). Keycloak lists its encryption keys in the same set.
         let signs = matches!(
             key.common.public_key_use,
             None | Some(PublicKeyUse::Signature)
@@ -217,8 +220,8 @@ fn parse_signing_keys(set: &[u8]) -> serde_json::Result<Vec<JwtSigningKey>> {
     Ok(keys.collect())
 }
 
-/// Rewrites a key's integers as RFC 7518 §6 requires. Some issuers add a zero byte for the sign, drop the leading zeros of a
-/// coordinate, or use plain base64. `None` if one is missing or is not base64.
+/// Rewrites a key's integers as RFC 7518 §6 requires. Some issuers add a zero byte for the sign, drop the leading zeros
+/// of a coordinate, or use plain base64. Returns `None` if an integer is missing or is not base64.
 fn normalize_key_integers(key: &mut Value) -> Option<()> {
     let (names, size_min) = match (key["kty"].as_str(), key["crv"].as_str()) {
         (Some("RSA"), _) => (["n", "e"], 0),

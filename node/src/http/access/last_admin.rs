@@ -3,7 +3,7 @@
 use allocator::access::{CredentialKind, CredentialSpec, CredentialView, Permission};
 use raft_store::AppliedState;
 
-/// Credentials that are read under one hold of the state's lock.
+/// How many credentials are read each time the state's lock is taken.
 const CREDENTIALS_PER_LOCK: usize = 100;
 
 /// A warning, if `removed` is the last admin token, or the last admin credential of any kind.
@@ -22,7 +22,7 @@ pub(in crate::http) fn last_admin_warning(
         loop {
             let page =
                 applied.read(|state| state.credentials(kind, after.as_ref(), CREDENTIALS_PER_LOCK));
-            // After a dry run, `removed` is still there.
+            // Skip `removed`, because after a dry run it is still in the state.
             let mut others = page
                 .items
                 .into_iter()

@@ -10,13 +10,13 @@ use tokio::time::sleep;
 
 use crate::replica::Replica;
 
-/// A use is recorded if the previous one is older than this.
+/// A credential's use is recorded only if its last recorded use is at least this old.
 const LAST_USED_RESOLUTION_MS: u64 = 3_600_000;
-/// How often uses are written to the log.
+/// How often the credentials' last-used times are written to the Raft log.
 const CREDENTIAL_USE_FLUSH_INTERVAL: Duration = Duration::from_mins(1);
 const CREDENTIAL_USES_PER_FLUSH_MAX: usize = 1_000;
 
-/// Uses that are not yet recorded in the state, by credential id.
+/// The last-used times that are not yet recorded in the state, in wall-clock milliseconds by credential id.
 #[derive(Debug, Default)]
 pub(super) struct PendingCredentialUses(Mutex<BTreeMap<u64, u64>>);
 
@@ -35,7 +35,7 @@ impl PendingCredentialUses {
         }
     }
 
-    /// Writes them to the log periodically, for as long as it is polled.
+    /// Periodically writes the pending last-used times to the Raft log. Never returns.
     pub(super) async fn flush_loop(&self, replica: &Replica) {
         loop {
             sleep(CREDENTIAL_USE_FLUSH_INTERVAL).await;

@@ -50,9 +50,10 @@ pub(crate) use self::watch_auth::WatchAuth;
 use crate::replica::Replica;
 use crate::tls::Keys;
 
-/// The prefix of an API token, for secret scanners. It is followed by 64 hex digits.
+/// The prefix of a generated API token, by which secret scanners recognize it. The prefix is followed by 64 hex digits.
 const TOKEN_PREFIX: &str = "ipam_";
-/// How many requests may wait for this node to catch up. They do not count as requests in flight.
+/// How many requests with an unknown credential may wait for this node to catch up. Waiting requests do not count as
+/// requests in flight.
 const CATCH_UP_WAITERS_MAX: usize = 256;
 
 /// The access control configuration of a node.
@@ -60,13 +61,13 @@ const CATCH_UP_WAITERS_MAX: usize = 256;
 pub struct AccessOptions {
     /// The issuers whose JWTs are accepted in addition to API tokens.
     pub issuers: Vec<Issuer>,
-    /// The first administrator's token, with which access control begins.
+    /// The hash of the bootstrap token, the first admin token. Creating that token enables access control.
     pub first_token: Option<TokenHash>,
-    /// Where to look for `new-admin-token`.
+    /// The node's data directory, in which it looks for the file `new-admin-token`.
     pub data_dir: Option<std::path::PathBuf>,
     /// The certificates of the ports that have TLS.
     pub certificates: Vec<Arc<Keys>>,
-    /// Notified to have certificates and issuers' keys loaded again at once.
+    /// When this is notified, the node immediately reloads its certificates and the issuers' keys.
     pub reload: Arc<Notify>,
     /// How stale the state may be for any local read; unbounded by default.
     pub staleness_ms_max: Option<u64>,
@@ -105,10 +106,11 @@ impl AccessControl {
         }
     }
 
-    /// Refreshes issuers' keys, creates the bootstrap token and records token use, for as long as it is polled.
+    /// Refreshes issuers' keys, creates the bootstrap token and records token use. Never returns.
     pub(super) async fn run_background_tasks(&self) {
         let issuers = async {
-            // Keys are saved in the data directory, which must stay empty until the node has joined.
+            // Wait for the first applied entry before fetching keys. They are cached in the data directory, which must
+            // stay empty until the node has joined the cluster.
             let mut applied = self.replica.applied().watch();
             drop(applied.wait_for(|at| at.index.is_some()).await);
             self.issuers.refresh_loop().await;
@@ -119,7 +121,8 @@ impl AccessControl {
             }
         };
         let reloads = async {
-            // The certificates were loaded before metrics were recorded: have them reported again.
+            // Reload the certificates once, so that their metrics are reported: they were first loaded before the node
+            // recorded metrics.
             self.certificates
                 .iter()
                 .for_each(|keys| keys.request_reload());
@@ -173,7 +176,7 @@ impl AccessControl {
             && !self.awaits_upgrade()
     }
 
-    /// Only the bootstrap token is accepted, since the state is too old for access control.
+    /// Whether this node accepts only the bootstrap token, because the state version is too old for access control.
     pub(super) fn awaits_upgrade(&self) -> bool {
         self.first_token.awaits_upgrade(&self.replica)
     }
@@ -186,7 +189,7 @@ impl AccessControl {
         (token, hash)
     }
 
-    /// Wall time.
+    /// The current wall time, in milliseconds since the Unix epoch.
     pub(crate) fn wall_ms(&self) -> u64 {
         self.env.wall_ms()
     }

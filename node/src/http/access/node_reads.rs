@@ -9,11 +9,11 @@ use raft_store::AppliedState;
 pub(crate) struct AccessRequest<'a> {
     /// The operation's id.
     pub(crate) operation: &'a str,
-    /// The tenant in its path.
+    /// The tenant in the request's path.
     pub(crate) tenant: Option<Name>,
-    /// The pool or claim in its path.
+    /// The pool or claim in the request's path.
     pub(crate) object: Option<Name>,
-    /// Its query string.
+    /// The request's query string.
     pub(crate) query: Option<&'a str>,
 }
 
@@ -35,7 +35,8 @@ impl AccessRequest<'_> {
                 applied.read(|state| state.node_lists(grant, pool))
                     || owner().is_some_and(|owner| is_own(&owner))
             }
-            // After a restore the CNI agent looks for the pool of an address. It may show each of these pools anyway.
+            // Allow a lookup by address (`contains`), which the CNI agent needs after a restore. A grant without a list
+            // of pools may read each pool anyway.
             ("pool_list", _) => {
                 let mut parameters =
                     form_urlencoded::parse(self.query.unwrap_or_default().as_bytes());

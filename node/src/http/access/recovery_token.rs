@@ -1,8 +1,9 @@
 //! Recovery of admin access: the file `new-admin-token` in a node's data directory becomes an admin token, once.
 //!
-//! Any node accepts the file, because an operator without a token cannot find out which node is the leader. From state version 4
-//! on, the state remembers the token, so a copy on another node cannot revive it after revocation. With earlier versions, a file
-//! that may have been waiting for some time is not used.
+//! Any node accepts the file, because an operator without a token cannot find out which node is the leader. From state
+//! version 4 on, the state remembers the token, so a copy of the file on another node cannot make a revoked token valid
+//! again. With earlier state versions, a node of a multi-node cluster ignores a file that was written before it started
+//! or while it had no leader.
 
 use std::fs;
 use std::path::Path;
@@ -16,15 +17,15 @@ use super::first_token::read_bootstrap_token_hash;
 use crate::replica::{Consistency, Replica};
 
 const RECOVERY_TOKEN_FILE: &str = "new-admin-token";
-/// The state version that remembers used recovery tokens.
+/// The first state version that remembers used recovery tokens.
 const RECOVERY_TOKEN_STATE_VERSION: u32 = 4;
 const TOKEN_FILE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RAFT_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Looks for the file for as long as it is polled.
+/// Polls the data directory for the file `new-admin-token`, and turns its content into an admin token. Never returns.
 pub(super) async fn watch_recovery_token_file(replica: &Replica, data_dir: &Path) {
     let path = data_dir.join(RECOVERY_TOKEN_FILE);
-    // An empty file is still being written.
+    // Ignore an empty file, because it is still being written.
     let is_there = || fs::metadata(&path).is_ok_and(|file| file.len() > 0);
     let mut has_waited = is_there();
     let mut is_stuck = false;
@@ -50,7 +51,7 @@ pub(super) async fn watch_recovery_token_file(replica: &Replica, data_dir: &Path
             && is_remembered
             && !propose_recovery_token(replica, hash).await
         {
-            // Proposing it again is harmless, so the file stays for another attempt.
+            // The proposal failed. Keep the file for another attempt, since proposing the same token again is harmless.
             continue;
         }
         if let Err(error) = fs::remove_file(&path) {
@@ -76,7 +77,8 @@ pub(super) async fn watch_recovery_token_file(replica: &Replica, data_dir: &Path
     }
 }
 
-/// Proposes the token, and returns whether the cluster has decided on it.
+/// Proposes the recovery token, and returns whether the cluster has applied the command. The token may still be
+/// invalid, if it was revoked before.
 async fn propose_recovery_token(replica: &Replica, hash: TokenHash) -> bool {
     let command = Envelope::of_node(Command::AccessRecover { hash });
     if let Err(error) = replica.propose(command, RAFT_REQUEST_TIMEOUT).await {

@@ -25,12 +25,13 @@ use crate::fetch::{FetchError, HttpFetcher, read_secret_file};
 
 const OIDC_DISCOVERY_INTERVAL: Duration = Duration::from_mins(5);
 const OIDC_DISCOVERY_RETRY_INTERVAL: Duration = Duration::from_secs(5);
-/// Anyone may ask for an exchange, and each holds a request slot while the provider responds.
+/// The maximum number of concurrent exchanges of an authorization code. Anyone may request an exchange without
+/// authentication, and each holds a request slot until the provider responds.
 const OIDC_CODE_EXCHANGES_MAX: usize = 16;
 /// How much of a provider's error is shown.
 const OIDC_ERROR_CHARS_MAX: usize = 400;
 
-/// The issuers that have a client ID.
+/// The issuers through which users can sign in to the console, which are those with a client ID.
 #[derive(Debug)]
 pub(crate) struct SignInProviders {
     providers: Vec<OidcProvider>,
@@ -41,9 +42,9 @@ pub(crate) struct SignInProviders {
 struct OidcProvider {
     issuer: Issuer,
     client_id: String,
-    /// From the last discovery that succeeded.
+    /// The provider's endpoints, from the last discovery that succeeded. `None` until a discovery succeeds.
     endpoints: Mutex<Option<Arc<OidcEndpoints>>>,
-    /// Why the last discovery failed.
+    /// Why the last discovery, or reading the client secret, failed. `None` if both succeeded.
     failure: Mutex<Option<String>>,
     reload: Notify,
 }
@@ -75,7 +76,7 @@ impl SignInProviders {
         }
     }
 
-    /// Keeps the endpoints up to date for as long as it is polled.
+    /// Keeps the endpoints of all sign-in providers up to date. Never returns.
     pub(super) async fn refresh_loop(&self) {
         join_all(self.providers.iter().map(OidcProvider::refresh_loop)).await;
     }
@@ -112,10 +113,10 @@ impl SignInProviders {
         }
     }
 
-    /// Exchanges a code for an ID token.
+    /// Exchanges an authorization code for an ID token at the provider.
     ///
     /// # Errors
-    /// `unauthenticated` if the provider refuses; `stale` if this node cannot ask it.
+    /// `unauthenticated` if the provider refuses; `stale` if this node cannot ask the provider.
     pub(crate) async fn exchange(&self, request: &SignInExchange) -> Result<SignedIn, Problem> {
         let mut providers = self.providers.iter();
         let Some(provider) = providers.find(|it| it.issuer.name == request.issuer) else {
@@ -172,11 +173,13 @@ impl OidcProvider {
             _ if status.is_client_error() => {
                 let error = body["error"].as_str().unwrap_or(status.as_str());
                 let description = body["error_description"].as_str().unwrap_or_default();
-                // Some providers repeat the code, which must not reach the log.
+                // Remove the authorization code from the description. Some providers repeat it there, and it must not
+                // reach the log.
                 let reason = format!("{error} {}", description.replace(&request.code, "…"));
                 let reason: String = reason.trim().chars().take(OIDC_ERROR_CHARS_MAX).collect();
                 let advice = match error {
-                    // Some providers, such as LemonLDAP::NG, refuse a secret with punctuation in the header.
+                    // Suggest sending the secret in the body. Some providers, such as LemonLDAP::NG, refuse a secret
+                    // with punctuation in the `Authorization` header.
                     "invalid_client" | "unauthorized_client"
                         if self.issuer.secret.is_some()
                             && endpoints.auth == ClientAuthMethod::Basic =>
@@ -212,7 +215,8 @@ impl OidcProvider {
                 .ok_or_else(|| format!("its discovery document has no https URL in {name}"))
         };
         let methods = found.token_endpoint_auth_methods_supported;
-        // Basic is the default of OpenID Connect, and the only method that an Okta application accepts by default.
+        // Use Basic unless the provider lists its methods without it. Basic is the default of OpenID Connect, and the
+        // only method that an Okta application accepts by default.
         let offered = match methods {
             Some(all) if !all.iter().any(|it| it == "client_secret_basic") => {
                 ClientAuthMethod::Post
@@ -233,8 +237,8 @@ impl OidcProvider {
         Some(format!("single sign-on with {name} may fail: {failure}"))
     }
 
-    /// Read for each use, so that a new secret needs no restart. Anyone can read the error, so it omits the path: that may be
-    /// the secret itself, given by mistake.
+    /// Reads the client secret from its file. The file is read for each use, so that a new secret needs no restart. The
+    /// error is public, so it omits the path: an operator may have given the secret itself as the path by mistake.
     fn read_secret(&self) -> Result<Option<String>, String> {
         let secret = self.issuer.secret.as_deref().map(read_secret_file);
         secret.transpose().map_err(|error| match error {
@@ -243,7 +247,8 @@ impl OidcProvider {
         })
     }
 
-    /// RFC 6749 §4.1.3. Okta refuses a request that identifies the client in both the header and the body.
+    /// Sends the token request (RFC 6749 §4.1.3), and returns the response's status and JSON body. The client is
+    /// identified in either the header or the body, because Okta refuses a request that does both.
     async fn request_tokens(
         &self,
         endpoints: &OidcEndpoints,
@@ -258,7 +263,7 @@ impl OidcProvider {
         ];
         let mut authorization = None;
         if let (Some(secret), ClientAuthMethod::Basic) = (&secret, endpoints.auth) {
-            // §2.3.1: both parts are form-encoded first.
+            // RFC 6749 §2.3.1 requires the client ID and the secret to be form-encoded before they are joined.
             let pair = [&self.client_id, secret]
                 .map(|part| form_urlencoded::byte_serialize(part.as_bytes()).collect::<String>());
             authorization = Some(format!("Basic {}", BASE64_STANDARD.encode(pair.join(":"))));

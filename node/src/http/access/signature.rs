@@ -6,7 +6,7 @@ use jsonwebtoken::signature::{self, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
 use ring::signature as ring;
 
-/// The accepted algorithms. None is symmetric.
+/// The accepted JWT signature algorithms. All of them are asymmetric.
 const JWT_ALGORITHMS: [Algorithm; 9] = [
     Algorithm::RS256,
     Algorithm::RS384,
@@ -19,7 +19,7 @@ const JWT_ALGORITHMS: [Algorithm; 9] = [
     Algorithm::EdDSA,
 ];
 
-/// 2,048 bits.
+/// The minimum size of an RSA key's modulus: 2,048 bits.
 const RSA_MODULUS_BYTES_MIN: usize = 256;
 
 static JWT_CRYPTO_PROVIDER: CryptoProvider = CryptoProvider {
@@ -28,7 +28,7 @@ static JWT_CRYPTO_PROVIDER: CryptoProvider = CryptoProvider {
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// The accepted algorithm of that name, or why a token that names it is refused.
+/// Returns the algorithm `name` if it is accepted, or else the reason for refusing a token that uses it.
 pub(super) fn accepted_algorithm(name: &str) -> Result<Algorithm, String> {
     let known = name.parse().ok();
     let accepted = known.filter(|it| JWT_ALGORITHMS.contains(it));
@@ -41,7 +41,8 @@ pub(super) fn accepted_algorithm(name: &str) -> Result<Algorithm, String> {
     })
 }
 
-/// Installs this verifier for `jsonwebtoken`, once per process.
+/// Installs the ring-based verifier as `jsonwebtoken`'s crypto provider. Only the first call in a process has an
+/// effect.
 pub(super) fn install_jwt_verifier() {
     JWT_CRYPTO_PROVIDER.install_default().ok();
 }

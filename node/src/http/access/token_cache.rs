@@ -16,9 +16,10 @@ pub(in crate::http) struct TokenCache(Mutex<Option<CachedIdentity>>);
 #[derive(Clone)]
 pub(super) struct CachedIdentity {
     pub(super) token: HeaderValue,
-    /// The entry is valid only while this is unchanged: it changes when any caller loses access.
+    /// The state's access epoch when the entry was cached. The epoch changes when any caller loses access, which
+    /// invalidates the entry.
     pub(super) epoch: (u64, u64),
-    /// Wall time.
+    /// When the entry was cached, in wall time.
     pub(super) at_ms: u64,
     pub(super) identity: Arc<CallerIdentity>,
 }
@@ -30,7 +31,7 @@ impl fmt::Debug for TokenCache {
 }
 
 impl TokenCache {
-    /// The cached identity, if the token is the same.
+    /// Returns the cached identity if `token` is the token that proved it.
     pub(super) fn get(&self, token: &HeaderValue) -> Option<CachedIdentity> {
         let identified = self.0.lock();
         identified

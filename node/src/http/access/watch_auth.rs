@@ -13,14 +13,15 @@ use super::RequestAuthorization;
 pub(crate) struct WatchAuth {
     admitted: RequestAuthorization,
     ends: Option<Instant>,
-    /// `None` at first: the credential may have been revoked while the request waited.
+    /// The state's access epoch at the last check of the credential. `None` at first, which forces a check: the
+    /// credential may have been revoked while the request waited.
     checked_epoch: Option<(u64, u64)>,
 }
 
 impl WatchAuth {
     pub(crate) fn new(admitted: &RequestAuthorization, wall_ms: u64) -> Self {
         let identity = admitted.identity.as_ref();
-        // While access control is off, credentials do not matter.
+        // Ignore the credential's expiry while access control is off, because the watch then needs no credential.
         let ends_at_ms = identity
             .filter(|_| admitted.credential.is_some())
             .and_then(|identity| identity.ends_at_ms);

@@ -5,7 +5,8 @@ use raft_store::AppliedState;
 
 use super::{LIST_ITEM_MEMORY_BYTES, OBJECT_RESERVATION_BYTES, POOL_RESERVATION_BYTES};
 
-/// The memory of a command's result, as a view and as JSON. Commands for one claim do not take the state's lock here.
+/// Estimates the memory of a command's result, as a view and as JSON. For a command about a single claim, the estimate
+/// is a constant, which avoids taking the state's lock.
 pub(crate) fn estimate_result_bytes(applied: &AppliedState, command: &Command) -> usize {
     match command {
         Command::ClaimCreate(_)
@@ -19,7 +20,8 @@ pub(crate) fn estimate_result_bytes(applied: &AppliedState, command: &Command) -
         }
         | Command::AllocationReclaim(_)
         | Command::OwnerRelease(_) => OBJECT_RESERVATION_BYTES,
-        // A short request can release or repeat a thousand large claims.
+        // Estimate a batch's result from the state, because a short request can release or repeat a thousand large
+        // claims.
         Command::Batch { operations, .. } => {
             let existing = applied.read(|state| state.batch_answer_bytes(operations));
             saturating_scale_bytes(existing, 2)
@@ -30,7 +32,7 @@ pub(crate) fn estimate_result_bytes(applied: &AppliedState, command: &Command) -
     }
 }
 
-/// The memory of a response that may describe every object, such as a preview or a tree.
+/// Estimates the memory of a response that may describe every object, such as a preview or a tree.
 pub(crate) fn estimate_bulk_response_bytes(applied: &AppliedState) -> usize {
     let objects = applied.read(|state| state.memory_use().objects_bytes);
     saturating_scale_bytes(objects, 3).max(OBJECT_RESERVATION_BYTES)

@@ -24,13 +24,13 @@ use super::{
 use crate::http::answer;
 use crate::metrics;
 
-/// A response up to this size is never refused once it is built. Over HTTP/1 it is not charged either, since a connection has only
-/// one at a time.
+/// A response up to this size is never refused once it is built. Over HTTP/1 it is not charged to the budget either,
+/// since a connection has only one response at a time.
 const SMALL_RESPONSE_BYTES_MAX: usize = 8 << 10;
 /// The connection's overhead for each response or chunk.
 const RESPONSE_OVERHEAD_BYTES: usize = 2 << 10;
 
-/// One request's part of the budget. Clones share it.
+/// One request's part of the response memory budget. Clones share the same charge.
 #[derive(Debug, Clone)]
 pub(crate) struct RequestMemoryMeter(Arc<MemoryMeterState>);
 
@@ -61,12 +61,12 @@ impl RequestMemoryMeter {
         }))
     }
 
-    /// Names the holder, once the request is authorized.
+    /// Sets the account to which the request's memory is charged, once the request is authorized.
     pub(in crate::http) fn set_account(&self, holder: BudgetAccount) {
         self.0.charge.lock().release_and_reassign(holder);
     }
 
-    /// Waits until the request has at least `bytes`.
+    /// Waits until at least `bytes` of the response budget are reserved for the request.
     ///
     /// # Errors
     /// `too_busy`.
@@ -75,7 +75,7 @@ impl RequestMemoryMeter {
         if reserving().now_or_never().is_some() {
             return Ok(());
         }
-        // Boxed, to keep the future of other requests small.
+        // Box the wait, so that it does not enlarge the future of requests that need not wait.
         let reserved = Box::pin(timeout(
             MEMORY_WAIT_TIMEOUT,
             self.mark_as_waiting(reserving()),
@@ -88,7 +88,8 @@ impl RequestMemoryMeter {
         })
     }
 
-    /// Waits for something that other readers hold, without the request's reservation and its concurrency slot.
+    /// Gives up the request's reserved memory and its concurrency slot, and awaits `turn`, a resource that other
+    /// readers hold.
     pub(crate) async fn release_while_waiting<T>(&self, turn: impl Future<Output = T>) -> T {
         self.0.charge.lock().force_resize(0);
         self.mark_as_waiting(turn).await
@@ -99,7 +100,8 @@ impl RequestMemoryMeter {
         future
     }
 
-    /// Reserves what a page may take now, and returns that size. Pages get shorter as their tenant holds more.
+    /// Reserves the memory that a list's page may take, and returns that size. The more of the budget a tenant holds,
+    /// the shorter its pages get.
     pub(crate) fn reserve_page_bytes(&self) -> usize {
         self.0.charge.lock().grow_for_page()
     }
@@ -119,7 +121,8 @@ impl RequestMemoryMeter {
         })
     }
 
-    /// The response, charged until it is sent. A large one that was built without a reservation is refused if it does not fit.
+    /// Charges a response to the budget until it is sent. A large response that was built without a reservation is
+    /// replaced with `too_busy` if it does not fit.
     pub(in crate::http) async fn charge_response(
         self,
         response: Response,
@@ -132,7 +135,8 @@ impl RequestMemoryMeter {
         {
             return response;
         }
-        // A page is compressed at once, since a paused encoder would keep both the page and its own tables.
+        // Charge a stream chunk by chunk. A compressed page also has no known size, but is collected below at once,
+        // because a paused encoder would keep both the page and its own tables in memory.
         if size.is_none() && !response.headers().contains_key(CONTENT_ENCODING) {
             return response.map(|body| Body::new(BudgetedChunkStream { body, charge }));
         }
@@ -141,7 +145,7 @@ impl RequestMemoryMeter {
             return answer::problem_response(&Problem::internal_error().into());
         };
         let mut bytes = body.to_bytes();
-        // Bytes with another owner are static, or charged already.
+        // Charge only bytes that nothing else owns. Shared bytes are static, or are charged already.
         if bytes.is_unique() {
             let is_admitted = charge.bytes() > 0 || bytes.len() <= SMALL_RESPONSE_BYTES_MAX;
             if !is_admitted && !charge.try_add(bytes.len()) {
@@ -186,7 +190,8 @@ impl hyper::body::Body for BudgetedChunkStream {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         ready!(self.charge.poll_reserve(CHUNK_RESERVATION_BYTES, context));
-        // An idle stream holds nothing.
+        // Take the reservation out of the stream, so that it is freed if no chunk is ready: an idle stream must hold no
+        // memory.
         let charge = self.charge.take();
         let polled = Pin::new(&mut self.body).poll_frame(context);
         polled.map_ok(|frame| frame.map_data(|bytes| charge.attach_to_bytes(bytes)))

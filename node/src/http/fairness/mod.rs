@@ -1,12 +1,15 @@
-//! Fair sharing and rate limiting: divides the slots for concurrent requests between tenants, and between a tenant's tokens.
+//! Fair sharing and rate limiting: divides the slots for concurrent requests between tenants, and between a tenant's
+//! tokens.
 //!
-//! 1. A tenant or token that is alone may use all slots. Once another is active, each gets at most its share. Its further requests
-//!    wait without holding a slot.
-//! 2. Each may have a rate limit. Requests above it are rejected at once. A request rejected by a token's limit does not count
-//!    against its tenant's.
+//! 1. A tenant or token that is alone may use all slots. Once another is active, each gets at most its share, and
+//!    requests beyond the share wait without holding a slot.
+//! 2. Each tenant and token may have a rate limit. Requests above it are rejected at once. A request rejected by a
+//!    token's limit does not count against its tenant's limit.
 //! 3. Only authorized requests get here, so an unauthenticated caller cannot use up a tenant's share.
-//! 4. Requests without a tenant, such as the cluster status, have one share together. They do not reduce the others' shares.
-//! 5. Reads and writes have a share each, so a tenant's readers cannot keep its claims waiting. Its rate limit covers both.
+//! 4. Requests without a tenant, such as the cluster status, have one share together. They do not reduce the tenants'
+//!    shares.
+//! 5. Reads and writes have a share each, so a tenant's readers cannot keep its claims waiting. The tenant's rate limit
+//!    covers both reads and writes.
 //!
 //! An external subject, each host of that subject, and a client certificate each count as a token.
 
@@ -22,11 +25,12 @@ use self::shares::{NoRequestSlot, RequesterLimiter};
 use super::Limits;
 use crate::replica::active_tenants::{ActiveRequesters, ClusterRequesterActivity, Requester};
 
-/// The share of concurrent requests for one of several active requesters. More would not finish sooner, and would delay
-/// occasional clients.
+/// While several tenants or tokens are active, each gets the limit of requests in flight divided by this number. With a
+/// larger share, its requests would not finish sooner, and would delay occasional clients.
 const FAIR_SHARE_DIVISOR: usize = 128;
 const FAIR_SHARE_SLOTS_MIN: usize = 8;
-/// Extra slots above a tenant's share for its tokens that have none, since one token can fill the share.
+/// Extra slots above a tenant's share, for tokens of the tenant that have no request in flight. Without these slots,
+/// one token could fill the whole share.
 const SPARE_SLOTS_PER_TENANT: usize = 2;
 /// How long a request waits for a slot.
 pub(super) const SLOT_WAIT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -85,7 +89,7 @@ impl FairShareLimiter {
             }
         };
         let tenant = Requester::of(tenant);
-        // A token that acts for several tenants has a share in each.
+        // Key a token's share by tenant too, so that a token that acts for several tenants has a share in each.
         let token = match token.map(|token| Requester::of((tenant, token))) {
             None => None,
             Some(token) => {

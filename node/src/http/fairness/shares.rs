@@ -41,15 +41,17 @@ struct RequesterAccounts {
 
 #[derive(Debug)]
 struct RequesterAccount {
-    /// By [`ReadWriteLane`].
+    /// The number of requests in flight, indexed by [`ReadWriteLane`].
     in_flight: [usize; 2],
-    /// The time at which its rate allowance covers all its requests so far.
+    /// The rate limiter's state: the time by which the requester's rate limit would have allowed all of its requests so
+    /// far.
     rate_debt_until: Instant,
     slot_freed: [Arc<Notify>; 2],
 }
 
 impl RequesterAccount {
-    /// An account is kept for the length of its rate window. A waiting request has the other reference.
+    /// Whether the account can be forgotten: it has no request in flight, none waiting, and no rate debt. A waiting
+    /// request shows as a second reference to `slot_freed`.
     fn is_prunable(&self, now: Instant) -> bool {
         let is_waited_for = self.slot_freed.iter().any(|it| Arc::strong_count(it) > 1);
         self.in_flight == [0; 2] && !is_waited_for && self.rate_debt_until <= now
@@ -62,9 +64,9 @@ pub(super) struct RequesterPermit<'a> {
     limiter: &'a RequesterLimiter,
     requester: Requester,
     lane: ReadWriteLane,
-    /// Its requester had no other request in flight.
+    /// Whether the requester had no other request in flight when it got this slot.
     pub(super) is_only_request: bool,
-    /// It is within its requester's share, while another requester exceeds its own.
+    /// Whether this request is within its requester's share, while another requester exceeds its own share.
     pub(super) has_priority: bool,
 }
 
@@ -100,7 +102,7 @@ impl RequesterLimiter {
                 SlotAcquireResult::Permit(permit) => return Ok(permit),
                 SlotAcquireResult::WaitFor(freed) => freed,
             };
-            // Boxed, to keep the future of other requests small.
+            // Box the wait, so that it does not enlarge the future of requests that need not wait.
             let is_free = Box::pin(timeout_at(until, freed.notified())).await;
             is_free.map_err(|_| NoRequestSlot)?;
             let now = Instant::now();
@@ -116,7 +118,7 @@ impl RequesterLimiter {
         rate: Option<u32>,
     ) -> Result<SlotAcquireResult<'_>, NoRequestSlot> {
         let known = &mut *self.accounts.lock();
-        // Made-up names must take no memory.
+        // Prune idle accounts, so that requests with made-up tenant names cannot use up memory.
         if known.accounts.len() >= known.prune_threshold {
             known
                 .accounts
@@ -147,7 +149,8 @@ impl RequesterLimiter {
             return Ok(SlotAcquireResult::WaitFor(Arc::clone(freed)));
         }
         *in_flight += 1;
-        // If several slots were freed at once, a waiter may have been woken only for the first.
+        // If a slot is left, wake the next waiter. When several slots are freed at once, only one waiter may have been
+        // woken.
         if *in_flight < most {
             freed.notify_one();
         }

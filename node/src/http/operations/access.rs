@@ -47,7 +47,8 @@ pub(super) async fn sign_in_show(server: &Server, call: ApiRequest) -> HandlerRe
 pub(super) async fn sign_in_exchange(server: &Server, mut call: ApiRequest) -> HandlerResult {
     query::none(call.query())?;
     let body = call.read_json_body(server.limits()).await?;
-    // A proxy may replace `Host`, but passes on the `Origin` that a browser sends.
+    // Prefer `Origin` to `Host` for the site that the browser sees: a proxy may replace `Host`, but passes on the
+    // browser's `Origin`.
     let site = match (call.header("Origin")?, call.parts.uri.authority()) {
         (Some(origin), _) => origin.split_once("://").map_or(origin, |(_, site)| site),
         (None, Some(authority)) => authority.as_str(),
@@ -163,7 +164,7 @@ async fn delete_credential(
     reply_with_warning(&written, warning)
 }
 
-/// The token or binding that was written, with a warning in it.
+/// Builds the response for a written token or binding, and adds `warning` to its warnings.
 fn reply_with_warning(written: &WriteResult, warning: Option<String>) -> HandlerResult {
     let mut reply = written.to_reply(Viewer::Admin)?;
     match &mut reply.body {

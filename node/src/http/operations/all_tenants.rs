@@ -55,7 +55,8 @@ pub(super) async fn allocation_list_all(server: &Server, call: ApiRequest) -> Ha
     list_across_tenants(server, &call, &asked, ALLOCATIONS_PER_LOCK, read_fn, shown).await
 }
 
-/// The page that `read_fn` finds, some items at a time, and its items as `shown`.
+/// Responds with a page of a list across all tenants. `read_fn` reads up to `items_per_lock` items at a time, and
+/// `shown` converts each item to its API representation.
 async fn list_across_tenants<F, K, V: ViewBytes, T: Serialize>(
     server: &Server,
     call: &ApiRequest,

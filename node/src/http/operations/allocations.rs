@@ -69,7 +69,7 @@ pub(super) async fn allocation_reclaim(server: &Server, mut call: ApiRequest) ->
     written.to_response(Viewer::Tenant(&tenant))
 }
 
-/// Always refused; the response names what to delete instead.
+/// Refuses to delete an allocation directly. The response names what to delete instead.
 pub(super) async fn allocation_delete(server: &Server, call: ApiRequest) -> HandlerResult {
     let (tenant, cidr) = (
         call.parse_path_name("tenant")?,

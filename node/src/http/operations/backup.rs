@@ -29,7 +29,8 @@ const BACKUP_ENCODER_BYTES: u64 = 4 << 20;
 
 pub(super) async fn backup_show(server: &Server, call: ApiRequest) -> HandlerResult {
     let reading = Reading::parse(call.query())?;
-    // The backup shares its pages with the live state, but may be read so slowly that writes replace all of them.
+    // Reserve memory for a whole copy of the state. The backup shares its memory pages with the live state, but a
+    // client may read it so slowly that writes replace all of those pages.
     let state_bytes = server
         .replica()
         .applied()
@@ -43,7 +44,7 @@ pub(super) async fn backup_show(server: &Server, call: ApiRequest) -> HandlerRes
     let granted = wait_until_fresh(server, &call, reading).await?;
     let backup = BackupStream::of(server.replica().applied()).await;
     let backup = backup.map_err(|error| backup_failed_problem(&error))?;
-    // Clients compare the length with what they have received.
+    // Compute the backup's size for `Content-Length`, which clients compare with the bytes that they have received.
     let sized = spawn_blocking(move || backup.size().map(|size| ((backup, slots), size))).await;
     let sized = sized.map_err(|error| backup_failed_problem(&error))?;
     let (backup, size) = sized.map_err(|error| backup_failed_problem(&error))?;

@@ -1,6 +1,6 @@
 //! The HTTP handler that serves committed log entries to a continuous backup.
 //!
-//! The follower polls, so a node keeps nothing for it and never delays a purge.
+//! The backup follower polls, so a node keeps no state for it and never delays a purge of the log.
 
 use allocator::State;
 use api::problem::{Code, Problem};
@@ -17,24 +17,26 @@ use crate::http::call::ApiRequest;
 use crate::http::read::wait_until_fresh;
 use crate::http::server::Server;
 
-/// A response has entries up to this size, or one larger entry.
+/// The maximum total size of the log entries in one response. A larger entry is sent alone.
 const ENTRIES_BYTES_MAX: u64 = 1 << 20;
-/// The largest entry, as it is read and as it is sent.
+/// The memory that is reserved for a response: enough for the largest log entry, both as it is read and as it is sent.
 const RESERVATION_BYTES: usize = 4 << 20;
 
 pub(super) async fn backup_log_show(server: &Server, call: ApiRequest) -> HandlerResult {
     let BackupLog { reading, cursor } = BackupLog::parse(call.query())?;
     let (applied, backups) = (server.replica().applied(), server.replica().backups());
     let is_linearizable = reading.consistency == Consistency::Linearizable;
-    // The time is read before the ReadIndex, which then covers every write that was acknowledged before it. It is the majority's
-    // time, like the dates of the entries, because this node and the follower may share one wrong clock.
+    // Read the time before the ReadIndex, so that the ReadIndex covers every write that was acknowledged before that
+    // time. Use the majority's time, as the entries' dates do, because this node and the backup follower may share one
+    // wrong clock.
     let mark_ms = server.replica().majority_wall_time_ms();
     let mark_ms = mark_ms.filter(|_| is_linearizable);
     let granted = wait_until_fresh(server, &call, reading).await?;
     let position = applied.read(State::cluster_id).zip(applied.last());
     let (cluster_id, last) = position.ok_or_else(Problem::no_leader)?;
     let mut frame = match cursor {
-        // The follower dates its first full backup with this mark, so it must retry until the nodes have compared their clocks.
+        // The backup follower dates its first full backup with `mark_ms`, so make it retry until the nodes have
+        // compared their clocks.
         None if is_linearizable && mark_ms.is_none() => return Err(Problem::no_leader().into()),
         None => Frame {
             cluster_id,
@@ -80,7 +82,7 @@ async fn read_frame(server: &Server, cursor: LogCursor, applied: LogId) -> Resul
         last_checksum: known,
         ..Frame::default()
     };
-    // This node lags behind the one that the follower has read before.
+    // Return no entries if this node lags behind the node from which the backup follower read before.
     if after > applied.index {
         return Ok(frame);
     }

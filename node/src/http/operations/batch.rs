@@ -54,7 +54,8 @@ pub(super) async fn batch_apply(server: &Server, mut call: ApiRequest) -> Handle
     batch_response(&written, replied, refused)
 }
 
-/// The response, with the operations that were not proposed at their original positions.
+/// Builds a batch's response. The operations that were refused before the proposal are merged back in at their original
+/// positions.
 fn batch_response(
     written: &WriteResult,
     replied: Result<Reply<'_>, HandlerError>,
@@ -67,7 +68,8 @@ fn batch_response(
     Ok(written.reply_to_response(&reply))
 }
 
-/// The pool of each operation that claims; a release names none.
+/// Returns the tenant and name of the pool for each operation of a batch. The item is `None` for a release, and for a
+/// claim that names no pool.
 fn batch_operation_pools(command: &Command) -> Vec<Option<(Name, Name)>> {
     let Command::Batch { operations, .. } = command else {
         return Vec::new();
@@ -94,7 +96,7 @@ fn record_batch_outcomes(server: &Server, call: &ApiRequest, written: &WriteResu
     }
 }
 
-/// Counts the operations that were refused; the answer as a whole is 200.
+/// Counts a batch's refused operations in the metrics. The response as a whole has the status 200.
 fn count_refused_operations(
     server: &Server,
     call: &ApiRequest,

@@ -156,7 +156,8 @@ pub(super) async fn claim_renew(server: &Server, mut call: ApiRequest) -> Handle
     written.to_response(Viewer::Tenant(&tenant))
 }
 
-/// Reads the released claim, and claims its exact block. A claim that was in use is then confirmed.
+/// Restores a released claim: reads it, and claims exactly the same block again. If the claim was in use, it is then
+/// confirmed.
 pub(super) async fn claim_restore(server: &Server, mut call: ApiRequest) -> HandlerResult {
     let (tenant, name) = (
         call.parse_path_name("tenant")?,
@@ -189,7 +190,8 @@ pub(super) async fn claim_restore(server: &Server, mut call: ApiRequest) -> Hand
                 owner: claim.spec.owner.clone(),
                 generation: Some(claim.generation),
             });
-            // The claim is restored even if this fails, and the response then shows the phase `Allocated`.
+            // Ignore a failed confirmation. The claim is restored anyway, and the response then shows the phase
+            // `Allocated`.
             if let Ok(next) = propose_command(server, &call, confirm, false).await
                 && let Ok(Outcome::ClaimConfirmed(confirmed)) = next.answer.result
             {
@@ -200,7 +202,8 @@ pub(super) async fn claim_restore(server: &Server, mut call: ApiRequest) -> Hand
     written.to_response(viewer)
 }
 
-/// The command, and its name if the server generated it, since the client does not know that name.
+/// Parses a request to create a claim. Returns the command, and also the claim's name if the server generated it at
+/// random, since the client does not know that name.
 fn parse_claim_and_generate_name(
     server: &Server,
     body: &[u8],

@@ -40,7 +40,8 @@ pub(super) async fn digest_show(server: &Server, call: ApiRequest) -> HandlerRes
     Ok(answer::json_response(StatusCode::OK, &found?, stamp))
 }
 
-/// Waits until the revision is reached, which may be never: the caller bounds the time.
+/// Returns the state's digest at `revision`, or the current digest for `None`. Waits until the revision is reached,
+/// which may be never, so the caller must set a timeout.
 async fn state_digest_at(server: &Server, revision: Option<u64>) -> Result<Digest, Problem> {
     let applied = server.replica().applied();
     let mut changes = applied.watch();
@@ -83,7 +84,8 @@ pub(super) async fn member_add(server: &Server, mut call: ApiRequest) -> Handler
     Ok(answer::json_response(StatusCode::OK, &document, stamp))
 }
 
-/// The cluster after a membership change. For a dry run, the current cluster with the resulting members.
+/// Applies a membership change, and returns the cluster's status after it. A dry run returns the current status with
+/// the members that would result.
 async fn apply_member_change(
     server: &Server,
     change: MemberChange,
@@ -99,8 +101,8 @@ async fn apply_member_change(
     done.map_err(|error| member_error_problem(server, &error))
 }
 
-/// The operator's next step when a single-node cluster grows: a node that lists only itself would form a new cluster if it lost its
-/// data directory.
+/// Returns advice for the operator if the cluster has just grown to two members: list both when starting a node. A node
+/// that lists only itself would form a new cluster if it lost its data directory.
 fn advice_after_adding_second_member(members: &[MemberStatus]) -> Option<String> {
     let [first, second] = members else {
         return None;
@@ -172,7 +174,7 @@ pub(super) async fn cluster_upgrade(server: &Server, call: ApiRequest) -> Handle
     Ok(cluster_response(server, &replica.status(), None))
 }
 
-/// The cluster as this node sees it now.
+/// Builds the response that shows the cluster's status as this node sees it.
 fn cluster_response(
     server: &Server,
     status: &ClusterStatus,

@@ -18,7 +18,7 @@ use crate::replica::time_ahead_warning;
 pub(super) async fn event_list(server: &Server, call: ApiRequest) -> HandlerResult {
     let list = EventList::parse(call.query())?;
     let (replica, limit) = (server.replica(), page_limit_to_usize(list.limit));
-    // Taken before the state is read, so that no acknowledged event before this time is missing from the last page.
+    // Read the time before the state, so that the last page lacks no event that was acknowledged before this time.
     let (now_ms, ahead_ms) = (
         replica.majority_wall_time_ms(),
         replica.state_time_ahead_ms(),
@@ -53,7 +53,8 @@ pub(super) async fn event_list(server: &Server, call: ApiRequest) -> HandlerResu
         let Some(after) = page.next.filter(|_| step > 0 && bytes < bytes_max) else {
             break;
         };
-        // Claims go on between two steps. The page ends early if they have dropped or redated its next events.
+        // The lock is released between two steps, so writes continue. End the page early if they have dropped its next
+        // events from the history, or corrected their times.
         let next = replica.applied().read(|state| {
             let corrected = state.time_corrections().last().map(TimeCorrection::from);
             let is_same = corrected.as_ref() == document.time_corrections.last();
@@ -73,7 +74,7 @@ pub(super) async fn event_list(server: &Server, call: ApiRequest) -> HandlerResu
     ))
 }
 
-/// The page without its events; `None` before the cluster has formed.
+/// Builds a page of the event feed with everything but its events. Returns `None` before the cluster has formed.
 fn event_page_without_items(
     state: &State,
     now_ms: Option<u64>,

@@ -37,7 +37,8 @@ async fn open_event_watch(
     }
     let granted = wait_until_fresh(server, call, Reading::default()).await?;
     let applied = server.replica().applied();
-    // A resumed watch also receives the tenant's deletion, and may be ahead of this node.
+    // Find the start position, and check that the tenant exists. A resumed watch is accepted for a deleted tenant too,
+    // so that it receives the deletion, and for any tenant if its position is ahead of this node.
     let (after, there, kept) = applied.read(|state| {
         let hidden = call
             .authorization
@@ -49,7 +50,8 @@ async fn open_event_watch(
             Some(after) => after.revision > state.revision() || state.tenant_is_known(tenant),
             None => state.tenant(tenant).is_ok(),
         });
-        // A lost revision may lie before what the caller can see.
+        // If a restore lost the requested revision, check that revision and not the first visible one. Otherwise the
+        // client would not learn that it has missed events.
         let lost = asked.filter(|asked| state.restore_that_lost(asked.revision).is_some());
         let after = lost.unwrap_or(after);
         (after, there, state.events_reach(after))
@@ -84,7 +86,7 @@ async fn open_event_watch(
     };
     stamp.add_to_headers(headers);
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    // A buffering proxy would delay the events.
+    // Ask proxies not to buffer the response, which would delay the events.
     headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
     Ok(response)
 }

@@ -123,7 +123,8 @@ async fn list_object_changes(
     ))
 }
 
-/// A page with the start and the gaps of the retained history. The start is read after the items, so it never overstates them.
+/// Builds the response for a page of the history, with the start and the gaps of the retained history. The start is
+/// read after the items, so the response never claims to reach back further than the items do.
 pub(super) fn history_page_response<V, T: Serialize>(
     server: &Server,
     items: &[V],

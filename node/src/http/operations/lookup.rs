@@ -48,10 +48,10 @@ pub(super) async fn lookup_show(server: &Server, call: ApiRequest) -> HandlerRes
     Ok(answer::json_response(StatusCode::OK, &document, stamp))
 }
 
-/// Maximum pools searched for other spaces, and maximum spaces shown.
+/// The limits for looking up an address in other spaces: the maximum number of pools searched, and of spaces shown.
 const OTHER_SPACES_SEARCH_LIMITS: (usize, usize) = (64, 16);
 
-/// The same address in the tenant's other spaces.
+/// Looks up `cidr` in the tenant's spaces other than `asked`, and returns each space that has it, with the result.
 fn lookup_in_other_spaces(
     state: &State,
     tenant: &Name,
@@ -97,7 +97,7 @@ fn spaces_containing_address(
     }
 }
 
-/// A revision that this node has not applied yet is waited for.
+/// Looks up who held `cidr` at the revision or time `at`. Waits for a revision that this node has not applied yet.
 async fn lookup_in_history(
     server: &Server,
     call: &ApiRequest,
@@ -187,8 +187,8 @@ async fn lookup_in_history(
     Ok(answer::json_response(StatusCode::OK, &document, stamp))
 }
 
-/// The block's holder at a time, in the requested space and in the tenant's other spaces. The caller sees revisions
-/// from `from` on.
+/// Returns the block's holder at the moment `at`, in the space `asked` and in the tenant's other spaces. The caller may
+/// see only revisions from `from` on.
 fn historical_lookup_views(
     state: &State,
     tenant: &Name,
@@ -199,14 +199,16 @@ fn historical_lookup_views(
     let mut past = state.lookup_at(tenant, asked, cidr, at)?;
     let mut at = at;
     if past.revision < from {
-        // A role sees nothing from before its tenant was created.
+        // Look up the first visible revision instead, because an access role in a tenant may see nothing from before
+        // that tenant was created.
         at = Moment::Revision(from);
         past = PastView {
             revision: past.revision,
             ..state.lookup_at(tenant, asked, cidr, at)?
         };
     }
-    // The pools may be gone, and the tenant as well.
+    // The pools that contained the address may have been deleted, and the tenant too. So ignore an error, and add the
+    // spaces from the history.
     let mut spaces = spaces_containing_address(state, tenant, cidr).unwrap_or_default();
     spaces.extend(state.former_spaces(tenant, cidr, OTHER_SPACES_SEARCH_LIMITS.0));
     let others = spaces.into_iter().filter(|space| space != asked);
@@ -221,7 +223,7 @@ fn historical_lookup_views(
     Ok((past, found))
 }
 
-/// Why the events around a time may carry the wrong date.
+/// Returns a warning if the events around `at_ms` may have wrong timestamps.
 fn wrong_timestamp_warning(state: &State, at_ms: u64, ahead_ms: Option<u64>) -> Option<String> {
     if let Some(warning) = ahead_ms.and_then(|ahead| time_ahead_warning(ahead, state.version())) {
         return Some(format!("The answer may be wrong: {warning}"));

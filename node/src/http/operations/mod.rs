@@ -135,7 +135,7 @@ handlers! {
     "metrics_show" Probe health::metrics_show;
 }
 
-/// The same for a synchronous function.
+/// Returns the kind and handler of an operation whose handler function is synchronous.
 fn sync_handler_for_operation(operation: &str) -> Option<(OperationKind, OperationHandler)> {
     Some(match operation {
         "livez_show" => (OperationKind::Probe, |server, call| {

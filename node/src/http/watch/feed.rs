@@ -1,10 +1,11 @@
 //! The shared event buffer for watches: the newest events are read from the state once for all watchers.
 //!
-//! 1. The buffer is a contiguous window of events. A watcher that is behind it reads the event history directly, a page at a time
-//!    and at its own pace, so nothing is buffered for a slow reader.
+//! 1. The buffer is a contiguous window of events. A watcher that is behind it reads the event history directly, a page
+//!    at a time and at its own pace, so nothing is buffered for a slow reader.
 //! 2. Nothing is read while there are no watchers.
-//! 3. A few watchers are notified at once. Many are notified in turn, each once per [`STAGGERED_NOTIFY_PERIOD`]: a notification costs the same for
-//!    one event as for many, and no request should wait for all of them.
+//! 3. A few watchers are notified at once. If there are many, they are notified in turn, each once per
+//!    [`STAGGERED_NOTIFY_PERIOD`]: a notification costs the same for one event as for many, and no request should have
+//!    to wait until all watchers are served.
 //! 4. The buffer is charged to the response budget, and takes at most an eighth of it.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -28,14 +29,16 @@ use crate::http::page_size::total_view_bytes;
 
 /// The minimum time between two reads of the state.
 const FEED_READ_INTERVAL_MIN: Duration = Duration::from_millis(4);
-/// The length of a round, and the number of watchers from which rounds are used.
+/// The period over which notifications are spread once there are `STAGGERED_WATCHERS_MIN` watchers. Each watcher is
+/// then woken at most once per period.
 const STAGGERED_NOTIFY_PERIOD: Duration = Duration::from_millis(45);
 const STAGGERED_WATCHERS_MIN: usize = 64;
 /// Maximum events read under one hold of the state's lock.
 pub(crate) const EVENTS_PER_LOCK: usize = 128;
-/// A page of the window is full with this many events.
+/// The number of events at which a page of the buffer of recent events is full.
 const EVENTS_PER_PAGE: usize = 256;
-/// Pages in the window. A watcher that is further behind reads the history itself.
+/// The maximum number of pages in the buffer of recent events. A watcher that is further behind reads the history
+/// itself.
 const EVENT_WINDOW_PAGES_MAX: usize = 32;
 
 /// The window of recent events, and the positions of the watchers.
@@ -47,21 +50,21 @@ pub(crate) struct EventFeed {
     /// The number of watchers.
     count: watch::Sender<usize>,
     slots: Arc<Semaphore>,
-    /// Held for one round of the scheduler by each stream that catches up.
+    /// A single permit, which each stream that reads the history itself holds for one round of the scheduler.
     catch_up_permits: Arc<Semaphore>,
     positions: Mutex<WatcherPositions>,
-    /// When the first round began.
+    /// When the first period of staggered notifications began.
     started_at: Instant,
-    /// All streams are to end.
+    /// Cancelled when the server shuts down, which ends all watch streams.
     shutdown: CancellationToken,
 }
 
 #[derive(Debug)]
 struct RecentEventWindow {
     pages: VecDeque<Arc<EventFeedPage>>,
-    /// The window has all events after this position …
+    /// The position after which the window's events begin.
     start: EventId,
-    /// … up to this one.
+    /// The position up to which the window has all events.
     end: EventId,
     charge: MemoryCharge,
     bytes_max: usize,
@@ -74,14 +77,15 @@ struct WatcherPositions {
     revisions: BTreeMap<u64, Arc<AtomicU64>>,
 }
 
-/// The events after a position.
+/// The result of asking the buffer of recent events for the events after a position.
 #[derive(Debug)]
 pub(super) enum NextEvents {
-    /// Encoded events up to a position; empty if none matches the watcher's filter.
+    /// The encoded events, and the position that they reach. The bytes are empty if no event matches the watcher's
+    /// filter.
     Events(Bytes, EventId),
-    /// Nothing is known yet.
+    /// The buffer has no events after the position yet.
     UpToDate,
-    /// The position is before the window.
+    /// The position is before the buffer's window, so the watcher must read the history itself.
     Behind,
 }
 
@@ -155,11 +159,12 @@ impl EventFeed {
         })
     }
 
-    /// Waits before a stream reads the state by itself. One such stream proceeds in each round of the scheduler, so that a claim
-    /// does not wait for hundreds of them at each of its own steps.
+    /// Waits for a stream's turn to read the state directly. Only one such stream proceeds in each round of the
+    /// scheduler, so that a claim does not wait for hundreds of streams at each of its await points.
     pub(crate) async fn throttle_history_read(&self) {
         let steps = Arc::clone(&self.catch_up_permits);
-        // In a task, since a stream is not polled while it waits for the response budget, and would keep its turn.
+        // Hold the permit in a separate task. A stream is not polled while it waits for the response budget, and would
+        // keep the permit meanwhile.
         let step = tokio::spawn(async move {
             let _guard = steps.acquire().await;
             tokio::task::yield_now().await;
@@ -185,7 +190,8 @@ impl EventFeed {
         NextEvents::Events(page.encode_events_after(scope, after), page.end_position())
     }
 
-    /// Follows the state for as long as it is polled.
+    /// Reads new events from the state into the buffer while there are watchers. Runs in the background until it is
+    /// dropped.
     pub(in crate::http) async fn run(&self, applied: &AppliedState) {
         let (mut changes, mut watchers) = (applied.watch(), self.count.subscribe());
         while watchers.wait_for(|count| *count > 0).await.is_ok() {
@@ -231,7 +237,8 @@ impl EventFeed {
             {
                 let read = applied.read(|state| state.watch(reached, &everything, EVENTS_PER_LOCK));
                 let Ok(read) = read else {
-                    // A snapshot was installed whose events begin later.
+                    // Restart the window: this node has installed a snapshot whose history begins after the window's
+                    // end.
                     return self.reset_window(applied);
                 };
                 (reached, is_end) = (read.reached, read.is_end);
@@ -290,7 +297,7 @@ impl WatchPermit {
         sleep(Duration::from_millis(until)).await;
     }
 
-    /// Records that the watcher has been sent everything up to that revision.
+    /// Records that the watcher has been sent all events up to `revision`.
     pub(crate) fn set_position(&self, revision: u64) {
         self.revision.store(revision, Ordering::Relaxed);
     }

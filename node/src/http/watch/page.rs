@@ -11,14 +11,15 @@ use parking_lot::Mutex;
 
 use crate::http::page_size::page_memory_bytes;
 
-/// Maximum cached encodings of one page. Beyond that, or beyond its size, it is encoded for each watcher.
+/// The maximum number of encodings that one page of events caches, one for each filter. Beyond this number or the
+/// cache's size limit, the page is encoded for each watcher.
 const PAGE_ENCODINGS_CACHED_MAX: usize = 64;
 
 /// Which events a watcher gets, and how they are shown.
 #[derive(Debug, Clone)]
 pub(super) struct WatchEventFilter {
     pub(super) filter: EventFilter,
-    /// Equal for watchers that get the same bytes.
+    /// The key for cached encodings. It is equal for watchers that get the same bytes.
     pub(super) identity: Arc<str>,
 }
 
@@ -28,13 +29,13 @@ pub(super) struct EventFeedPage {
     after: EventId,
     last_event: EventId,
     events: Vec<WatchedEvent>,
-    /// The memory for the cached encodings.
+    /// The maximum total size of the page's cached encodings.
     rendered_bytes_max: usize,
     rendered: Mutex<Vec<(Arc<str>, Bytes)>>,
 }
 
 impl WatchEventFilter {
-    /// Events as the bytes of the stream.
+    /// Encodes the events that pass the filter as server-sent events.
     pub(super) fn encode<'a>(&self, events: impl Iterator<Item = &'a WatchedEvent>) -> Bytes {
         let viewer = match &self.filter.tenant {
             Some(tenant) => Viewer::Tenant(tenant),
@@ -60,12 +61,12 @@ impl EventFeedPage {
         }
     }
 
-    /// The most memory that its events and their encodings take.
+    /// The most memory that the page's events and their cached encodings take.
     pub(super) fn memory_bytes_max(&self) -> usize {
         self.rendered_bytes_max / 2 * 3
     }
 
-    /// All events up to here are in it or before it.
+    /// The position at which the page ends. Every event up to this position is in this page or an earlier one.
     pub(super) fn end_position(&self) -> EventId {
         self.last_event
     }

@@ -28,13 +28,13 @@ pub(super) struct Watcher {
     slot: WatchPermit,
     latest_event: watch::Receiver<EventId>,
     scope: WatchEventFilter,
-    /// Everything up to here has been sent.
+    /// The position up to which all events have been sent.
     sent_up_to: EventId,
-    /// Events of the next page that it reads by itself.
+    /// How many events the watcher reads the next time that it reads the history directly.
     page_events: usize,
     /// When the next bookmark is due.
     bookmark_at: Instant,
-    /// Fires at or before that time; it is not reset for each event.
+    /// The bookmark timer. It may fire before `bookmark_at`, because it is not reset for each event.
     timer: Pin<Box<Sleep>>,
     bookmark_every: Duration,
     auth: WatchAuth,
@@ -76,7 +76,7 @@ impl Watcher {
     /// The next bytes of the stream; `None` at its end.
     pub(super) async fn next_chunk(&mut self) -> Option<Bytes> {
         loop {
-            // Any later event wakes it.
+            // Mark the latest event as seen before reading, so that any later event wakes this watcher.
             self.latest_event.borrow_and_update();
             let ended = self.ended || self.slot.feed().shutdown_token().is_cancelled();
             let is_accepted = self.auth.is_valid(self.replica.applied());
@@ -100,7 +100,7 @@ impl Watcher {
                     continue;
                 }
             };
-            // Check the credential again, since the bytes may be from a newer state than the one above.
+            // Check the credential again, since the bytes may come from a newer state than the last check saw.
             if !bytes.is_empty() && self.auth.is_valid(self.replica.applied()) {
                 self.bookmark_at = Instant::now() + self.bookmark_every;
                 return Some(bytes);
@@ -126,7 +126,8 @@ impl Watcher {
         }
     }
 
-    /// A bookmark for a fully sent revision. There is none for a future or partly sent revision.
+    /// Encodes a bookmark for the watcher's position. If that revision is only partly sent, or this node has not
+    /// applied it yet, returns a keep-alive comment instead.
     fn encode_bookmark(&self) -> Bytes {
         let applied = self.replica.applied();
         let (applied, wall_ms) = applied.read(|state| (state.revision(), state.clock().wall_ms()));
@@ -139,7 +140,8 @@ impl Watcher {
         bytes.into()
     }
 
-    /// Reads a page directly from the history, or the final `compacted` event if it is no longer retained.
+    /// Reads and encodes a page of events directly from the history. If the history no longer has them, returns the
+    /// `compacted` event that ends the stream.
     fn read_page_from_history(&mut self) -> Bytes {
         let (after, events) = (self.sent_up_to, self.page_events);
         self.page_events = EVENTS_PER_LOCK.min(events * 2);

@@ -1,13 +1,15 @@
-//! Counts who holds how much of the response budget, and decides who may take more.
+//! Counts how much of the response memory budget each account holds, and decides which account may take more.
 //!
-//! 1. A holder may take more only while it then has less than remains free. One tenant thus gets at most half of the budget, two get
-//!    a third each, and some is left for the next. A holder that has nothing may take nearly all that is free.
-//! 2. A larger reservation must leave more free, and a holder's smallest waiter goes first. Lists therefore stop before streams,
-//!    and streams before single objects.
-//! 3. Reads never count for more than three quarters of the budget, and a tenant's writes are a holder of their own. Reads
-//!    therefore cannot starve writes.
+//! 1. An account may take more only if it then holds less than remains free. One tenant thus gets at most half of the
+//!    budget, two get a third each, and some is left for the next. An account that holds nothing may take nearly all
+//!    that is free.
+//! 2. A larger reservation must leave more free, and an account's smallest waiting reservation goes first. When memory
+//!    runs short, lists therefore wait before streams do, and streams before single objects.
+//! 3. Reads never count for more than three quarters of the budget, and a tenant's writes have an account of their own.
+//!    Reads therefore cannot starve writes.
 //! 4. One charge counts for at most a quarter of the budget, so every request succeeds when it is alone.
-//! 5. A waiter is admitted when it runs, not when it is woken, so it sees the real size of the response before it.
+//! 5. A waiting request is admitted when its task runs, not when it is woken, so the decision uses the real size of the
+//!    previous response.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,10 +21,10 @@ use crate::replica::active_tenants::Requester;
 
 /// A reservation leaves this many times its size free, but at most a sixteenth of the budget.
 const RESERVATION_HEADROOM_FACTOR: usize = 8;
-/// A page may grow to this fraction of what its holder can still take.
+/// A page of a list may grow by the memory that is still available to its account, divided by this number.
 const PAGE_GROWTH_DIVISOR: usize = 12;
 
-/// The memory for responses. Clones share it.
+/// The memory budget for all responses of this node. Clones share the same budget.
 #[derive(Debug, Clone)]
 pub(crate) struct ResponseMemoryBudget(Arc<Mutex<MemoryLedger>>);
 
@@ -31,7 +33,7 @@ pub(crate) struct ResponseMemoryBudget(Arc<Mutex<MemoryLedger>>);
 pub(crate) enum BudgetAccount {
     /// Probes, and requests that are not authorized.
     Public,
-    /// Data that watches keep, but can do without. It never waits.
+    /// Data that watches cache, but can do without. This account never waits for memory.
     Caches,
     /// The reads and dry runs of a tenant.
     Reads(Requester),
@@ -39,7 +41,8 @@ pub(crate) enum BudgetAccount {
     Writes(Requester),
 }
 
-/// A part of the budget, or a place in the queue for one. Dropping it returns either.
+/// Memory that is charged to the response budget, or a place in the queue for such memory. Dropping the charge frees
+/// the memory or leaves the queue.
 #[derive(Debug)]
 pub(crate) struct MemoryCharge {
     budget: ResponseMemoryBudget,
@@ -69,7 +72,7 @@ impl ResponseMemoryBudget {
         })))
     }
 
-    /// An empty charge.
+    /// Returns a charge of zero bytes for the account `holder`.
     pub(crate) fn empty_charge(&self, holder: BudgetAccount) -> MemoryCharge {
         MemoryCharge {
             budget: self.clone(),
@@ -92,7 +95,7 @@ impl ResponseMemoryBudget {
 }
 
 impl MemoryCharge {
-    /// Holds exactly `bytes`, whether they fit or not: the memory is already in use.
+    /// Sets the charge to `bytes`, whether they fit in the budget or not, because the memory is already in use.
     pub(crate) fn force_resize(&mut self, bytes: usize) {
         if bytes != self.bytes || self.ticket.is_some() {
             let ledger = &mut *self.budget.0.lock();
@@ -101,7 +104,7 @@ impl MemoryCharge {
         }
     }
 
-    /// Adds `bytes` if they fit now.
+    /// Adds `bytes` to the charge if they fit in the budget without waiting, and returns whether they did.
     pub(crate) fn try_add(&mut self, bytes: usize) -> bool {
         let ledger = &mut *self.budget.0.lock();
         let fits = ledger.fits(self.holder, ledger.cap_to_charge_max(bytes));
@@ -112,7 +115,8 @@ impl MemoryCharge {
         fits
     }
 
-    /// Adds what a page may take beyond its first step, and returns the total.
+    /// Grows the charge by the memory that a list's page may take beyond its first step, and returns the charge's new
+    /// size.
     pub(super) fn grow_for_page(&mut self) -> usize {
         let ledger = &mut *self.budget.0.lock();
         let total = self.bytes + ledger.available_bytes_for(self.holder) / PAGE_GROWTH_DIVISOR;
@@ -120,7 +124,7 @@ impl MemoryCharge {
         self.bytes
     }
 
-    /// Waits until it holds at least `bytes`. It holds nothing while it waits.
+    /// Waits until the charge has at least `bytes`. The charge gives up its current bytes while it waits.
     pub(super) fn poll_reserve(&mut self, bytes: usize, context: &Context<'_>) -> Poll<()> {
         let (holder, ledger) = (self.holder, &mut *self.budget.0.lock());
         let bytes = ledger.cap_to_charge_max(bytes);
@@ -145,12 +149,12 @@ impl MemoryCharge {
         Poll::Pending
     }
 
-    /// Moves its bytes to a new charge.
+    /// Moves this charge's bytes to a new charge, and leaves this charge empty.
     pub(super) fn take(&mut self) -> Self {
         std::mem::replace(self, self.budget.empty_charge(self.holder))
     }
 
-    /// Releases the reserved memory, and changes the holder.
+    /// Releases the reserved memory, and assigns the charge to the account `holder`.
     pub(super) fn release_and_reassign(&mut self, holder: BudgetAccount) {
         self.force_resize(0);
         self.holder = holder;
@@ -172,7 +176,7 @@ impl MemoryLedger {
         bytes.min(self.capacity / 4)
     }
 
-    /// By how much the free memory exceeds what the holder has.
+    /// Returns by how much the free memory exceeds what the account `holder` already holds.
     fn available_bytes_for(&self, holder: BudgetAccount) -> usize {
         let reads_max = self.capacity / 4 * 3;
         let used = self.reads.min(reads_max) + self.writes;
@@ -184,14 +188,14 @@ impl MemoryLedger {
     }
 
     fn fits(&self, holder: BudgetAccount, bytes: usize) -> bool {
-        // The bytes count twice, since they are added to the holder and taken from what is free.
+        // The requested bytes count twice, since they are both added to the account and taken from the free memory.
         let needed = 2 * bytes + (bytes * RESERVATION_HEADROOM_FACTOR).min(self.capacity / 16);
         let slack = self.available_bytes_for(holder);
         needed <= slack
             || (!self.bytes_by_account.contains_key(&holder) && bytes + self.capacity / 32 <= slack)
     }
 
-    /// Changes the size of a charge, and wakes the first waiter of each holder if it fits.
+    /// Changes the size of a charge, and wakes each account's first waiting request if its reservation fits.
     fn resize_and_wake_waiters(
         &mut self,
         holder: BudgetAccount,

@@ -16,24 +16,25 @@ const PREFIX_LENGTH_MAX: u8 = 128;
 #[derive(Clone)]
 pub(super) struct SearchMatcher {
     terms: Vec<SearchTerm>,
-    /// The number, if the whole query is like `vlan 30`, `vlan=30` or `VLAN30`.
+    /// The VLAN ID, if the whole query has a form like `vlan 30`, `vlan=30` or `VLAN30`.
     vlan: Option<u32>,
-    /// The current object's texts, one per line: one long text is searched faster than many short ones.
+    /// A buffer for the texts of the object being matched, one per line. One long text is searched faster than many
+    /// short ones.
     lines: String,
-    /// One of its blocks as text.
+    /// A buffer for the text of one block of the object being matched.
     block: String,
 }
 
 impl SearchMatcher {
     pub(super) fn new(typed: &[String]) -> Self {
-        // A label also matches in the form that lists print.
+        // Split words at `=`, so that a label also matches in the form `key=value`, which lists print.
         let parts = typed.iter().flat_map(|word| word.split('='));
         let parts = parts.filter(|part| !part.is_empty());
         let parts: Vec<&str> = parts.collect();
         let whole = parts.join(" ").to_ascii_lowercase();
         let vlan = whole.strip_prefix(VLAN_KEY);
         Self {
-            // A MAC address may be written with spaces.
+            // Treat the whole query as one term if it is a MAC address, which may be written with spaces.
             terms: match parse_mac(&whole) {
                 Ok(_) => vec![SearchTerm::new(&whole)],
                 Err(_) => parts.into_iter().map(SearchTerm::new).collect(),
@@ -44,12 +45,14 @@ impl SearchMatcher {
         }
     }
 
-    /// Only one word can be a name or an address. A VLAN may take two.
+    /// Whether the query can have an exact match. That needs a single word, such as a name or an address, or a VLAN,
+    /// which may take two words.
     pub(super) fn can_match_exactly(&self) -> bool {
         self.terms.len() == 1 || self.vlan.is_some()
     }
 
-    /// The rank of an exact match of a name, address, block, MAC address or VLAN. The holder of an address ranks before the pools that contain it.
+    /// Returns the rank of an object that matches exactly by name, address, block, MAC address or VLAN, or else `None`.
+    /// Lower ranks come first: the holder of an address ranks before the pools that contain it.
     pub(super) fn exact_rank(&self, seen: &Seen<'_>) -> Option<u8> {
         match self.terms.as_slice() {
             _ if self.is_pool_of_vlan(seen) => Some(0),
@@ -61,7 +64,7 @@ impl SearchMatcher {
         }
     }
 
-    /// Whether all words match.
+    /// Whether the object matches every word of the query.
     pub(super) fn matches_all(&mut self, seen: &Seen<'_>) -> bool {
         if self.is_pool_of_vlan(seen) {
             return true;
@@ -84,7 +87,8 @@ impl SearchMatcher {
         })
     }
 
-    /// `NetBox` exports a VLAN as `Servers (30)`, so the number may be any word of the value.
+    /// Whether the object is a pool with the VLAN ID that the query asks for. The ID may be any word of the label or
+    /// parameter, because `NetBox` exports a VLAN as `Servers (30)`.
     fn is_pool_of_vlan(&self, seen: &Seen<'_>) -> bool {
         let Some(vlan) = self.vlan.filter(|_| seen.is_pool()) else {
             return false;
@@ -100,18 +104,19 @@ impl SearchMatcher {
 #[derive(Clone)]
 struct SearchTerm {
     text: Finder<'static>,
-    /// Set if it is an address or a block.
+    /// The search term parsed as an IP address, or `None` if it is not an address.
     address: Option<Address>,
     block: Option<Prefix>,
-    /// Set if it is a MAC address, in the stored notation.
+    /// The term in the notation in which MAC addresses are stored, if it is a MAC address.
     mac: Option<String>,
-    /// It may be a part of an address as text.
+    /// Whether the term may be part of an address's text, such as `10.0.`.
     is_numeric: bool,
 }
 
 impl SearchTerm {
     fn new(word: &str) -> Self {
-        // An interface's address, as `status.address` and `ip address` print it.
+        // For an address with a prefix length, such as 10.0.1.5/24, search for the address alone. `status.address` and
+        // `ip address` print that form.
         let numbered = match (word.parse::<Prefix>(), word.split_once('/')) {
             (Err(InvalidPrefix::HostBits { .. }), Some((address, _))) => address,
             _ => word,
@@ -130,7 +135,8 @@ impl SearchTerm {
         }
     }
 
-    /// For an exact match of a name, address or block: the block's prefix length, or 0 for a name.
+    /// Returns the prefix length of the object's block that matches this term exactly as an address or block, or 0 if
+    /// the object's name matches. Returns `None` without an exact match.
     fn exact_match_prefix_length(&self, seen: &Seen<'_>) -> Option<u8> {
         let mut narrowest = None;
         match (self.address, self.block) {
@@ -152,13 +158,15 @@ impl SearchTerm {
         narrowest.or(name.eq_ignore_ascii_case(self.text.needle()).then_some(0))
     }
 
-    /// The API accepts any label, so the stored address may be in another notation, too.
+    /// Whether this term is a MAC address that the object has in its MAC label. The API accepts any label value, so the
+    /// label may use another notation.
     fn is_mac_of(&self, seen: &Seen<'_>) -> bool {
         let Some(mac) = &self.mac else {
             return false;
         };
         seen.label(MAC_LABEL).is_some_and(|label| {
-            // Most labels have the stored notation, and parsing them all would slow the scan.
+            // Compare the text directly if the label has the standard notation. Most labels do, and parsing them all
+            // would slow the scan.
             if label.len() == mac.len() && label.as_bytes()[2] == b':' {
                 label.eq_ignore_ascii_case(mac)
             } else {
@@ -181,7 +189,8 @@ impl SearchTerm {
     }
 }
 
-/// A block as it is printed. `Display` would take a third of a search through IPv4.
+/// Replaces `text` with the block in CIDR notation. IPv4 is formatted by hand, because `Display` would take a third of
+/// a search's time.
 fn format_block(block: Prefix, text: &mut String) {
     text.clear();
     let Address::V4(address) = block.first() else {
@@ -212,7 +221,8 @@ fn fold_case_and_accents(text: &mut String) {
     }
 }
 
-/// Unicode decomposes neither strokes nor ligatures, and `ß`, `ı` and `ς` do not round-trip through upper case.
+/// Appends a letter in lower case and without accents. Some letters are mapped by hand: Unicode decomposes neither
+/// strokes nor ligatures, and `ß`, `ı` and `ς` do not round-trip through upper case.
 fn push_folded_letter(folded: &mut String, letter: char) {
     for small in letter.to_lowercase() {
         match small {

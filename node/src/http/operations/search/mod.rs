@@ -59,7 +59,7 @@ async fn handle_search(
         .acquire_search_permit(record_count)
         .await
         .ok_or_else(Problem::too_busy)?;
-    // The snapshot is taken with the turn, so that waiting searches keep none.
+    // Take the snapshot of the state only after getting the permit, so that waiting searches hold no snapshots.
     let (searched, history) = server.replica().applied().read(|state| {
         (
             state.searched(tenant),
@@ -79,7 +79,7 @@ async fn handle_search(
             (!done.is_closed()).then_some(())
         };
         let hits = narrow_to_tenant(applied, &mut searched, &mut end_slice).and_then(|()| {
-            // One extra result shows where the next page begins.
+            // Ask for one extra result, which shows where the next page begins.
             let snapshots = (&searched, history.as_ref());
             scan_for_matches(snapshots, sought, from, limit + 1, &mut end_slice)
         });
@@ -122,8 +122,8 @@ async fn handle_search(
     Ok(answer::list_response(&items, shown, token, stamp))
 }
 
-/// Lets a search in a small tenant skip the records of the others. `end_slice` is called between two steps, and returns
-/// `None` if the client has gone; then so does this function.
+/// Narrows `searched` so that a search in a small tenant skips the records of other tenants. `end_slice` is called
+/// between two steps. If it returns `None` because the client has gone, this function returns `None` too.
 fn narrow_to_tenant(
     applied: &AppliedState,
     searched: &mut Searched,
@@ -135,7 +135,8 @@ fn narrow_to_tenant(
     Some(())
 }
 
-/// The first `count` results from a position on, in order; `None` if `end_slice` reports that the client has gone.
+/// Scans for the first `count` matches from the position `from` on, and returns them in order. Returns `None` if
+/// `end_slice` reports that the client has gone.
 fn scan_for_matches(
     (searched, history): (&Searched, Option<&SearchedHistory>),
     mut words: SearchMatcher,
@@ -143,7 +144,8 @@ fn scan_for_matches(
     count: usize,
     end_slice: &mut impl FnMut() -> Option<()>,
 ) -> Option<Vec<SearchKey>> {
-    // An exact match may be anywhere. Other results are found in order, so the scan can stop at a full page.
+    // Decide whether the scan can stop at a full page. Inexact matches are found in result order, but an exact match
+    // ranks first and may be anywhere.
     let in_order =
         history.is_none() && (from.rank == SearchKey::INEXACT || !words.can_match_exactly());
     let mut next = Some(if in_order {
@@ -152,13 +154,15 @@ fn scan_for_matches(
         SearchCursor::default()
     });
     let mut hits = BinaryHeap::new();
-    // Each object is found once, in its newest state that matches. Every page therefore scans the earlier ones too.
+    // A search with history reports each object once, in its newest matching state. To know which objects were already
+    // found, every page also scans the records of the earlier pages.
     let (mut found, hasher) = (HashSet::new(), RandomState::new());
     let mut examine = |hits: &mut BinaryHeap<SearchKey>, place, seen: &Seen<'_>| {
         let exact = words.exact_rank(seen);
         let rank = exact.unwrap_or(SearchKey::INEXACT);
         let key = SearchKey { rank, place };
-        // A past state that is not on this page still hides the older ones, which may have any key in the history.
+        // Test a past state with the lowest key of the history instead of its own. Even if it is not on this page, it
+        // hides the object's older states, which may have any key in the history.
         let lowest = SearchKey {
             rank,
             place: place.min(SearchCursor::FIRST_PAST),

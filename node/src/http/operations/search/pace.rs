@@ -6,10 +6,11 @@ use std::time::Duration;
 /// 0.1 to 0.4 ms.
 pub(super) const RECORDS_PER_SLICE: u32 = 1_000;
 const SLICE_PAUSE: Duration = Duration::from_micros(400);
-/// The number of slices that end with a pause after a write, in about 50 ms. One write makes another likely.
+/// How many slices end with a pause after a search has seen a write, since one write makes another likely. This many
+/// slices take about 50 ms.
 const PAUSED_SLICES_PER_WRITE: u32 = 100;
 
-/// What a search has seen of the node's writes.
+/// Tracks the node's recent writes, to decide whether a search pauses.
 #[derive(Debug)]
 pub(super) struct SearchPace {
     /// The state's revision after the previous slice.
@@ -18,7 +19,7 @@ pub(super) struct SearchPace {
 }
 
 impl SearchPace {
-    /// The pace of a search that begins at this revision.
+    /// Creates the pace for a search that begins at the state's revision `revision`.
     pub(super) fn new(revision: u64) -> Self {
         Self {
             revision,
@@ -26,7 +27,8 @@ impl SearchPace {
         }
     }
 
-    /// The pause after a slice, at whose end the state has this revision; `None` if the node is idle.
+    /// Returns how long to pause after a slice of the scan, or `None` if the node has had no recent writes. `revision`
+    /// is the state's current revision.
     pub(super) fn pause_after_slice(&mut self, revision: u64) -> Option<Duration> {
         if revision != self.revision {
             (self.revision, self.paused_slices_left) = (revision, PAUSED_SLICES_PER_WRITE);

@@ -1,9 +1,10 @@
-//! Turns the history into the changes of one list. A list and the changes after it add up to the current list.
+//! Turns the history into the changes of one Kubernetes list, for a watch. A list and the changes after it add up to
+//! the current list.
 //!
 //! 1. An event changes the objects that it names.
-//! 2. A revision may change others too: a parent's capacity, a class's counts, the pool of a claim. After its events, a sweep
-//!    reads those with the list's own code.
-//! 3. A position never passes a change that is still to come, so a watch may be cut off anywhere.
+//! 2. A revision may also change objects that its events do not name: a parent's capacity, a class's counts, the pool
+//!    of a claim. After the revision's events, a *sweep* finds those objects with the same code that lists them.
+//! 3. A watch's position never passes a change that has not been sent yet, so a watch may be cut off anywhere.
 //! 4. If the history cannot say what has changed, the watch ends with 410, and its client lists again.
 
 use std::collections::BTreeSet;
@@ -31,7 +32,7 @@ use crate::http::watch::feed::EVENTS_PER_LOCK;
 /// Maximum number of events that one step examines.
 const EVENTS_EXAMINED_MAX: usize = 2_000;
 
-/// A walk through the changes of a list.
+/// A cursor that reads the changes of one list's objects from the history.
 #[derive(Debug)]
 pub(super) struct ChangeCursor {
     resource: ResourceKind,
@@ -39,7 +40,8 @@ pub(super) struct ChangeCursor {
     selection: Selection,
     /// Whether `spec` and `status` matter to the client, and not only `metadata`.
     needs_fields: bool,
-    /// Everything up to here has been read. It is the end of a revision only after that revision's sweep.
+    /// The position up to which all changes have been read. It moves to the end of a revision only after the sweep,
+    /// which finds the objects that the revision changed without naming them.
     position: EventId,
     sweep_after: Option<ListKey>,
     /// The last revision that may have changed the names of `WorkerSliceConfig`s.
@@ -49,11 +51,12 @@ pub(super) struct ChangeCursor {
 /// The changes that were read under one hold of the state's lock.
 #[derive(Debug, Default)]
 pub(super) struct ChangePage {
-    /// Each with its revision, and the position from which a watch resumes after it.
+    /// Each change as its revision, the position from which a watch resumes after it, and the change itself.
     pub(super) changes: Vec<(u64, EventId, ObjectChange)>,
     /// Whether the history has no later events.
     pub(super) is_end: bool,
-    /// The pools or claim names that were read for the current revision.
+    /// The names of the pools or claims that were already read for the current revision, so that they are not read
+    /// twice.
     names_read: BTreeSet<Name>,
     view_bytes: u64,
 }
@@ -75,13 +78,14 @@ impl ChangeCursor {
         self.position
     }
 
-    /// The next changes. There may be none although the end is not reached.
+    /// Reads the next page of changes. The page may be empty although the history has more events.
     pub(super) fn next_page(
         &mut self,
         state: &State,
         cache: &ClientCache,
     ) -> Result<ChangePage, Status> {
-        // The earlier events of an unfinished revision may call for a sweep.
+        // If the position is inside a revision, read from that revision's start again, because its earlier events may
+        // require a sweep for indirectly changed objects.
         let revision = self.position.revision;
         let is_unfinished = self.position != EventId::end_of(revision);
         let finished = revision.saturating_sub(is_unfinished.into());
@@ -138,8 +142,8 @@ impl ChangeCursor {
         Ok(page)
     }
 
-    /// Whether records have changed without any event: a restore closes pools, a correction of the time changes dates, and a new
-    /// state version may reserve addresses.
+    /// Whether records have changed after `revision` without any event: a restore closes pools, a correction of the
+    /// time changes dates, and a new state version may reserve addresses.
     fn is_rewritten_after(&self, state: &State, revision: u64) -> bool {
         let shows_pools = matches!(
             self.resource,
@@ -166,7 +170,8 @@ impl ChangeCursor {
             .any(|at| revision < at && at <= state.revision())
     }
 
-    /// No event names an alias that ends, so the sweep looks for those that the client has.
+    /// Whether the event may remove an alias from the list. No event names a removed alias, so the sweep after the
+    /// revision checks each alias that the client has.
     fn may_end_alias(&self, event: EventRef<'_>) -> bool {
         self.resource.lists_aliases(&self.selection)
             && matches!(
@@ -176,18 +181,22 @@ impl ChangeCursor {
             && event.is_of(&self.tenant)
     }
 
-    /// No event has their former names either.
+    /// Whether the event may rename `WorkerSliceConfig`s. No event has their former names, so the sweep after the
+    /// revision checks each name that the client has.
     fn may_rename_workers(&self, event: EventRef<'_>) -> bool {
         self.resource == ResourceKind::Workers
             && event.is_of(&self.tenant)
             && (event.may_transfer_claims_of(&self.tenant) || event.deletes_child_pool())
     }
 
-    /// Whether an event's revision needs a sweep (2).
+    /// Whether the event may change objects that it does not name, so that its revision needs a sweep for them
+    /// (invariant 2).
     fn has_side_effects(&self, event: EventRef<'_>) -> bool {
         let is_of_pool = event.kind().concerns() == Some(WatchedKind::Pool);
         match self.resource {
-            // Another tenant's pool may be a child, or have its gateway here. An alias has the status of its pools.
+            // Sweep after a pool event of any tenant: another tenant's pool may be a child of a listed pool, or have
+            // its gateway in one. If aliases are listed, sweep after every event, because an alias shows the status of
+            // its pools.
             ResourceKind::Pools | ResourceKind::Slices | ResourceKind::SliceConfigs => {
                 is_of_pool || (self.needs_fields && self.resource.lists_aliases(&self.selection))
             }
@@ -199,10 +208,11 @@ impl ChangeCursor {
         }
     }
 
-    /// One step of the sweep that ends the current revision.
+    /// Runs one step of the sweep that ends the current revision. The sweep finds the objects that the revision changed
+    /// or removed without naming them in an event.
     fn sweep(&mut self, state: &State, cache: &ClientCache, page: &mut ChangePage) {
         let (revision, after) = (self.position.revision, self.sweep_after.take());
-        // A tenant that does not exist has no objects.
+        // Ignore an error: it means that the tenant does not exist, and so has no objects.
         if let Ok(found) = self.sweep_page(state, revision, after.as_ref()) {
             for change in found.items {
                 page.push(revision, self.position, change);
@@ -253,7 +263,7 @@ impl ChangeCursor {
         Ok(Page { items, next })
     }
 
-    /// The changes of the objects that an event names (1).
+    /// Returns the changes of the objects that an event names (invariant 1).
     fn changes_of_event(
         &self,
         state: &State,
@@ -263,7 +273,8 @@ impl ChangeCursor {
         use ResourceKind::{Allocations, Claims, Classes, Pools, SliceConfigs, Slices, Workers};
         let (kind, revision) = (event.kind(), event.id().revision);
         let change = match (self.resource, kind.concerns()) {
-            // The claim may be a guest's. A pool that has changed again is left to that later revision.
+            // A claim's event modifies its pool, even if the claim belongs to another tenant that shares the pool. If
+            // the pool has changed again since, the later revision reports it.
             (Pools | Slices | SliceConfigs, Some(WatchedKind::Claim)) => event
                 .name()
                 .filter(|name| {
@@ -295,7 +306,7 @@ impl ChangeCursor {
             }
             (WatchedObject::Class(view), _) => Some(KubeObjectRecord::Class(view)),
             (_, ClassDeleted | PoolDeleted | PoolMerged | PoolRenamed | PoolSplit) => None,
-            // One of those events follows.
+            // The object has been removed since this event. Skip it, because the event that removed it follows.
             _ => return None,
         };
         Some(match (record, event.kind()) {
@@ -348,7 +359,8 @@ impl ChangeCursor {
         Ok(changes)
     }
 
-    /// The difference between the blocks before and after, deletions first.
+    /// Compares a claim name's blocks before and after a revision, and returns the changes of their `IPAllocation`s,
+    /// deletions first.
     fn allocation_changes(&self, state: &State, blocks: ClaimBlockChange) -> Vec<ObjectChange> {
         let [mut before, after] = [blocks.before, blocks.after].map(|mut blocks| {
             blocks.retain(|block| is_listed_block(state, block, &self.selection));
@@ -357,7 +369,8 @@ impl ChangeCursor {
         let record = |block| KubeObjectRecord::Allocation(Box::new(block));
         let mut changes = Vec::new();
         for block in after {
-            // A block that grows, is handed over or returns is modified, although it begins a generation.
+            // Report a block that grows, is handed over or returns to its holder as modified, although it gets a new
+            // generation.
             let is_same = |old: &mut ClaimBlock| {
                 block.view.block.contains(old.view.block)
                     && ip_allocation::block_name(old) == ip_allocation::block_name(&block)
@@ -375,7 +388,8 @@ impl ChangeCursor {
             .collect()
     }
 
-    /// An edit can turn `team.web` in `default` into `web` in `team`, or back.
+    /// Returns a stub of the object that a claim may have been in another namespace before an edit. An edit can turn
+    /// `team.web` in the namespace `default` into `web` in `team`, or back.
     fn stub_in_other_namespace(&self, view: &ClaimView) -> Option<Value> {
         let whole = view.spec.name.as_str();
         let (namespace, name) = match ClaimIdentity::of(&view.spec).namespace {
@@ -394,7 +408,7 @@ impl ChangeCursor {
         })
     }
 
-    /// The deletion of a pool, a class, or an object of `KubeSlice`.
+    /// Returns the change that deletes the pool, class or `KubeSlice` object `name`.
     fn deletion_of(&self, name: &str) -> ObjectChange {
         let kind = self.resource.kind();
         let namespace = kind

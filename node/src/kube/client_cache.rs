@@ -1,7 +1,8 @@
 //! Remembers which objects the client of a watch has, and decides which event it gets for a change.
 //!
-//! The history does not say whether an edited object was selected before, which alias has ended, or what a deleted pool's UID
-//! was. If the watch does not know either, it reports a deletion that may be needless, and which leaves a cache as it is.
+//! The history does not say whether an edited object was selected before, which alias has ended, or what a deleted
+//! pool's UID was. If the watch does not remember that either, it reports a deletion that may be needless. Such a
+//! deletion does not change the client's cache.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -15,9 +16,9 @@ use serde_json::Value;
 use super::resource::KubeObjectRecord;
 use crate::http::budget::MemoryCharge;
 
-/// Maximum number of objects that a watch remembers. As many aliases come on top.
+/// Maximum number of objects that a watch remembers. It may remember the same number of pool aliases in addition.
 const OBJECTS_MAX: usize = 2_048;
-/// The memory of each, without its name.
+/// The memory that each remembered object takes, without its name.
 const OBJECT_BYTES: usize = 224;
 
 /// The effect of a revision on one object.
@@ -27,23 +28,25 @@ pub(super) enum ObjectChange {
     Modified(KubeObjectRecord),
     MaybeModified(KubeObjectRecord),
     Deleted(KubeObjectRecord),
-    /// The object with this name no longer exists, and the state has nothing else of it.
+    /// The object no longer exists, and the state has no record of it. The value is a stub with the object's name.
     DeletedWithoutRecord(Value),
-    /// If there was an object with this name, it is now in another namespace.
+    /// If an object with this stub's name and namespace existed, it has moved to another namespace.
     MaybeLeftNamespace(Value),
 }
 
-/// The selected objects that the client has.
+/// A watch's record of which selected objects its client has.
 #[derive(Debug)]
 pub(super) struct ClientCache {
     selection: Selection,
-    /// By namespace and name.
+    /// The client's objects, keyed by `NAMESPACE/NAME`.
     objects: BTreeMap<String, CachedObject>,
-    /// The objects that are aliases.
+    /// The names of the client's objects that are aliases of pools.
     aliases: BTreeSet<Name>,
-    /// The client may have other objects too, as far as the events up to this revision are concerned.
+    /// For events up to this revision, the client may have objects that `objects` lacks. `u64::MAX` once an object did
+    /// not fit.
     uncertain_until: u64,
-    /// The same for aliases.
+    /// For events up to this revision, the client may have aliases that `aliases` lacks. `u64::MAX` once an alias did
+    /// not fit.
     aliases_uncertain_until: u64,
     charge: MemoryCharge,
 }
@@ -52,9 +55,10 @@ pub(super) struct ClientCache {
 struct CachedObject {
     uid: Value,
     content_hash: u64,
-    /// The revision of the state from which it was read, or a later one.
+    /// The revision of the state from which the object was read, or a later revision.
     read_at: u64,
-    /// Whether an event has brought it. Otherwise the client may have an older version, until the watch passes `read_at`.
+    /// Whether the watch has sent this version of the object as a change. If not, the client may have an older version
+    /// until the watch passes `read_at`.
     is_sent: bool,
 }
 
@@ -82,7 +86,7 @@ impl ClientCache {
         }
     }
 
-    /// Adds one step of the walk through the objects that exist when the watch begins.
+    /// Remembers a page of the objects that exist when the watch begins.
     pub(super) fn add_existing(&mut self, objects: &[(KubeObjectRecord, Value)], read_at: u64) {
         for (record, object) in objects {
             self.insert(record, object, CachedObject::new(object, read_at));
@@ -96,14 +100,14 @@ impl ClientCache {
         self.uncertain_until == u64::MAX
     }
 
-    /// The names of the objects, without their namespaces.
+    /// The names of the client's objects, without their namespaces.
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         self.objects
             .keys()
             .filter_map(|key| Some(key.split_once('/')?.1))
     }
 
-    /// Whether [`Self::names`] has all that the client had before a revision.
+    /// Whether [`Self::names`] includes every object that the client had before `revision`.
     pub(super) fn knows_objects_at(&self, revision: u64) -> bool {
         revision > self.uncertain_until
     }
@@ -112,12 +116,13 @@ impl ClientCache {
         &self.aliases
     }
 
-    /// Whether [`Self::aliases`] has all that the client had before a revision.
+    /// Whether [`Self::aliases`] includes every alias that the client had before `revision`.
     pub(super) fn knows_aliases_at(&self, revision: u64) -> bool {
         revision > self.aliases_uncertain_until
     }
 
-    /// The type and the object of the event for a change at a revision, if the client gets one.
+    /// Records a change at `revision`, and returns the type and object of the watch event for it. Returns `None` if the
+    /// client gets no event.
     pub(super) fn apply(
         &mut self,
         change: &ObjectChange,
@@ -158,13 +163,15 @@ impl ClientCache {
             }
             Added(_) => cached.is_some(),
             Modified(_) | MaybeModified(_) => may_have_it,
-            // The record has its last pool, which the client may never have seen.
+            // A deleted record shows its last pool, which may differ from the pool that the client saw. So a field
+            // selector cannot rule out that the client has the object.
             Deleted(_) => {
                 is_selected
                     || cached.is_some()
                     || (is_uncertain && self.selection.depends_on_fields())
             }
-            // A needless deletion would reveal the name of another namespace's claim.
+            // Make the client list again instead of sending a deletion that may be needless, which would reveal the
+            // name of another namespace's claim.
             MaybeLeftNamespace(_)
                 if is_uncertain
                     && self.selection.namespace.as_deref() == Some(DEFAULT_NAMESPACE) =>
@@ -172,7 +179,8 @@ impl ClientCache {
                 return Err(relist_status());
             }
             DeletedWithoutRecord(_) | MaybeLeftNamespace(_) => {
-                // With the UID of a later object of this name, the garbage collector would delete that object's dependents.
+                // Use the cached UID only if it was read before this revision. Otherwise it may belong to a later
+                // object of the same name, whose dependents Kubernetes' garbage collector would then delete.
                 if let Some(cached) = cached.filter(|it| it.read_at < revision) {
                     object["metadata"]["uid"] = cached.uid;
                 }
@@ -224,7 +232,8 @@ impl CachedObject {
     }
 }
 
-/// Ends a watch that cannot bring its client's cache up to date.
+/// Returns the 410 status that ends a watch that cannot bring its client's cache up to date. The client then lists
+/// again.
 pub(super) fn relist_status() -> Status {
     Status::new(
         410,

@@ -1,4 +1,5 @@
-//! The commands that create, edit and delete an object of each of Milo's kinds. They come from the parsers of `/v1`.
+//! Builds the commands that create, edit and delete pools, claims, classes and allocations for Milo's Kubernetes kinds.
+//! Objects are translated to `/v1` requests, and parsed by the same code.
 
 use allocator::State;
 use allocator::command::{AllocationReclaim, ClaimRelease, Command, PoolSpec};
@@ -16,7 +17,8 @@ use serde_json::{Map, Value};
 
 use super::resource::{KubeObjectRecord, ResourceKind};
 
-/// The command that creates an object, and where its fields are in the object.
+/// Returns the command that creates a Kubernetes object, and the path in the object of each `/v1` field, for error
+/// messages.
 pub(super) fn build_create_command(
     resource: ResourceKind,
     subject: Subject<'_>,
@@ -68,8 +70,8 @@ pub(super) fn build_create_command(
     ))
 }
 
-/// The command that makes `updated` of `current`, unless the record changes first. It has only the fields that differ, so the
-/// settings that the kind does not show stay as they are.
+/// Returns the command that edits the object `current` into `updated`, and that fails if the record changes first. The
+/// command has only the fields that differ, so settings that the Kubernetes kind does not show stay as they are.
 pub(super) fn build_update_command(
     resource: ResourceKind,
     subject: Subject<'_>,
@@ -110,7 +112,8 @@ pub(super) fn build_update_command(
         ),
         KubeObjectRecord::Claim(view) => {
             require_kube_managed_claim(subject, view)?;
-            // The object shows these even if its manifest leaves them to the pool or to the default class.
+            // Do not remove `class`, `family` or `prefixLength`. The object shows them even if its manifest leaves them
+            // to the pool or to the default class, so their absence is not an edit.
             changes.retain(|field, value| {
                 !value.is_null() || !matches!(field.as_str(), "class" | "family" | "prefixLength")
             });
@@ -138,16 +141,18 @@ fn complete_vlan_change(
     let Some(vlan) = changes.get_mut("vlan") else {
         return;
     };
-    // With `next`, an ID in a parameter would not move to the field.
+    // If the edit asks for `next` and the pool already has its own VLAN ID, send that ID. With `next`, an ID that is
+    // stored as a parameter would not move to the field `vlan`.
     if let Some(id) = pool.own_vlan().filter(|_| *vlan == "next") {
         *vlan = id.into();
     }
-    // The record may still have the request for a VLAN that another client has removed.
+    // Always rewrite the annotation that stores the `spec` as it was written. It may still ask for a VLAN that another
+    // client has removed.
     let written = fields.get("annotations").map(|all| &all[SPEC_ANNOTATION]);
     changes.entry("annotations").or_insert(Value::Null)[SPEC_ANNOTATION] = written.cloned().into();
 }
 
-/// The command that deletes an object, unless the record changes first.
+/// Returns the command that deletes an object, and that fails if the record changes first.
 pub(super) fn build_delete_command(
     subject: Subject<'_>,
     record: &KubeObjectRecord,
@@ -214,7 +219,8 @@ fn translate_kube_object(
         _ => return Err(read_only_kind_error(subject)),
     };
     let mut translation = translation.map_err(|fields| subject.invalid(&fields))?;
-    // A released block goes back to any claim of the same owner, and anybody can write any `spec.ownerRef`.
+    // Do not use `spec.ownerRef` as the claim's owner. A released block returns to any claim of the same owner, and
+    // anybody can write any `spec.ownerRef`.
     translation.fields.remove("owner");
     Ok(translation)
 }

@@ -9,23 +9,25 @@ use crate::http::caller::ClientConnection;
 
 const REMOTE_USER_HEADER: &str = "x-remote-user";
 const REMOTE_GROUP_HEADER: &str = "x-remote-group";
-/// The extras with which Milo names a request's project. Their keys are percent-encoded.
+/// This header and the next are the user extras with which Milo names a request's project. Their keys are
+/// percent-encoded.
 const MILO_PARENT_TYPE_HEADER: &str = "x-remote-extra-iam.miloapis.com%2fparent-type";
 const MILO_PARENT_NAME_HEADER: &str = "x-remote-extra-iam.miloapis.com%2fparent-name";
-/// A user's name is stored with each of their changes.
+/// The maximum length of a proxied user's name, which is stored with each of the user's changes.
 const USER_NAME_BYTES_MAX: usize = 1_024;
 
 /// A kube-apiserver that forwards requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FrontProxy {
-    /// The common names that its certificate may have; `*` stands for any.
+    /// The common names that the kube-apiserver's client certificate may have; `*` stands for any.
     pub names: Vec<String>,
     /// The tenant of requests that name no project.
     pub tenant: Name,
 }
 
 impl FrontProxy {
-    /// Checks that the connection is the front proxy's. The handshake has verified the CA of its certificate.
+    /// Checks that the connection's client certificate has an allowed name and has not expired. The TLS handshake has
+    /// already verified its CA.
     pub(super) fn check_certificate_name_and_expiry(
         &self,
         caller: Option<&ClientConnection>,
@@ -52,7 +54,7 @@ impl FrontProxy {
         ))
     }
 
-    /// The user of a verified request, and its tenant.
+    /// Reads the user and the tenant from the headers of a request whose front proxy certificate was verified.
     pub(super) fn parse_user_and_tenant(
         &self,
         headers: &HeaderMap,
@@ -71,7 +73,8 @@ impl FrontProxy {
         ) {
             (None, None) => Some(self.tenant.clone()),
             (Some("Project"), Some(project)) => Name::new(project).ok(),
-            // RBAC for an organization says nothing about the platform's pools.
+            // Refuse any parent other than a project: permission in an organization's RBAC must not give access to the
+            // platform's pools.
             _ => None,
         };
         let tenant = tenant.ok_or_else(|| {

@@ -1,8 +1,8 @@
-//! The verbs get and list.
+//! Handles the Kubernetes verbs get and list.
 //!
 //! 1. A list is read in short steps, and sent while it is read. So its memory is bounded, even without `limit`.
-//! 2. All pages of a list have the `resourceVersion` of the first, so a watch from there misses nothing. Claims that were created
-//!    later are left to that watch.
+//! 2. All pages of a list have the `resourceVersion` of the first, so a watch from there misses nothing. Claims that
+//!    were created later are left to that watch.
 
 use std::io;
 
@@ -29,14 +29,14 @@ use crate::http::access::WatchAuth;
 use crate::http::budget::{OBJECT_RESERVATION_BYTES, PAGE_RESERVATION_BYTES};
 use crate::http::read::read_state_min_revision;
 
-/// The point at which a list began.
+/// The state's revision and latest generation when a list began.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ListStartPoint {
     pub(super) revision: u64,
     generation: u64,
 }
 
-/// A walk through the selected objects.
+/// A cursor that reads the selected objects of a list, one step at a time.
 #[derive(Debug)]
 pub(super) struct ObjectListCursor {
     resource: ResourceKind,
@@ -47,7 +47,7 @@ pub(super) struct ObjectListCursor {
     is_done: bool,
 }
 
-/// The body of a list.
+/// The state of a list's response body, which is streamed while the list is read.
 struct ListResponseStream {
     server: Server,
     cursor: ObjectListCursor,
@@ -132,7 +132,8 @@ pub(super) async fn handle_list(request: &KubeRequest<'_>) -> Result<Response, S
             listing.server.event_feed().throttle_history_read().await;
             chunk = listing.encode_next_chunk(Vec::new());
         }
-        // An error breaks the connection, so that the client does not take the list for complete.
+        // If the credential is no longer valid, yield an error. That breaks the connection, so that the client does not
+        // mistake the list for complete.
         let is_allowed = auth.is_valid(listing.server.replica().applied());
         let chunk = is_allowed
             .then_some(chunk)
@@ -145,7 +146,8 @@ pub(super) async fn handle_list(request: &KubeRequest<'_>) -> Result<Response, S
     ))
 }
 
-/// As in Kubernetes, only the `resourceVersion` 0 accepts any state.
+/// Returns the consistency that a request asks for. As in Kubernetes, only the `resourceVersion` 0 accepts a stale
+/// state; all other reads are linearizable.
 pub(super) fn requested_consistency(request: &KubeRequest<'_>) -> Result<Consistency, Status> {
     Ok(match request.query.resource_version()? {
         Some(position) if position.revision == 0 => Consistency::Local,
@@ -177,7 +179,8 @@ pub(super) async fn wait_until_fresh(
         bytes,
         Viewer::Tenant(&request.tenant),
         |state| {
-            // A project without a tenant has no objects. An error would block the deletion of its namespaces.
+            // Require the tenant only for direct access. Through a kube-apiserver, a project without a tenant simply
+            // has no objects, because an error would block the deletion of its namespaces.
             if !request.is_aggregated {
                 state.tenant(&request.tenant)?;
             }
@@ -191,7 +194,7 @@ pub(super) async fn wait_until_fresh(
     })
 }
 
-/// The object of that name in the request's namespace, in the local state.
+/// Finds the object `name` of the request's kind and namespace in the local state.
 pub(super) async fn find_object(
     request: &KubeRequest<'_>,
     name: &str,
@@ -213,7 +216,8 @@ pub(super) async fn find_object(
 }
 
 impl ObjectListCursor {
-    /// With an `origin`, claims that were created after it are left out.
+    /// Creates a cursor at the start of a list. With an `origin`, claims that were created after that point are left
+    /// out.
     pub(super) fn new(
         request: &KubeRequest<'_>,
         selection: Selection,
@@ -233,7 +237,7 @@ impl ObjectListCursor {
         self.is_done
     }
 
-    /// The next objects, at most `limit`. There may be none although the walk is not done.
+    /// Reads the next objects, at most `limit`. The result may be empty although the list has more.
     pub(super) fn next_objects(
         &mut self,
         applied: &AppliedState,
@@ -249,7 +253,7 @@ impl ObjectListCursor {
                 limit,
             )
         });
-        // A tenant that does not exist has no objects.
+        // An error means that the tenant does not exist, and so has no objects.
         let (records, next) = page.map_or((Vec::new(), None), |page| (page.items, page.next));
         self.is_done = next.is_none();
         self.after = next;
@@ -279,7 +283,7 @@ impl ListResponseStream {
             }
             serde_json::to_writer(&mut bytes, &self.format.item(kind, object, now_ms))
                 .expect("a value is JSON");
-            // A pool comes with its aliases.
+            // Saturate, because a pool's aliases come in the same step as the pool, and may exceed the limit.
             self.items_left = self.items_left.saturating_sub(1);
         }
         if self.cursor.is_done || self.items_left == 0 {
@@ -302,7 +306,8 @@ impl ListResponseStream {
     }
 }
 
-/// A continue token is `REVISION.GENERATION.NAME[/RANK]`.
+/// Parses a continue token, `REVISION.GENERATION.NAME[/RANK]`, into the list's start point and the key after which it
+/// continues.
 fn parse_continue_token(token: &str) -> Result<(ListStartPoint, ListKey), Status> {
     let parsed = || {
         let mut parts = token.splitn(3, '.');

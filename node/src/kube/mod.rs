@@ -1,12 +1,13 @@
 //! The Kubernetes API: serves the kinds of `api::kube` to kubectl and to controllers.
 //!
-//! Clients connect directly to the HTTP port, with ipamd's own credentials, or through a kube-apiserver to a port of its own.
+//! Clients connect directly to the HTTP port, with ipamd's own credentials, or through a kube-apiserver, which uses a
+//! separate port.
 //!
-//! 1. A request becomes the same commands and reads as one to `/v1`; the write of a slice combines several in one. The state
-//!    machine makes every allocation decision.
+//! 1. A request becomes the same commands and reads as a request to `/v1`; the write of a slice combines several
+//!    commands in one. The state machine makes every allocation decision.
 //! 2. Every failure is a Kubernetes `Status`.
-//! 3. The headers of a front proxy count only on its own port, and only with its certificate. That port serves nothing else, and
-//!    trusts no other CA, so a front proxy and a client can never pass for each other.
+//! 3. The headers of a front proxy are trusted only on its own port, and only with its certificate. That port serves
+//!    nothing else, and trusts no other CA, so a front proxy and a client can never pass for each other.
 //! 4. A request stays inside the namespace in its path, which is what Kubernetes' RBAC has authorized.
 
 mod changes;
@@ -36,20 +37,21 @@ use self::serve::KubeApi;
 use crate::http::{Server, listener};
 use crate::tls::{Acceptor, Files};
 
-/// The paths below which clients connect directly: our own, and the one that Milo's clients use for a project.
+/// The path prefixes for clients that connect directly: ipamd's own prefix, and the prefix that Milo's clients use for
+/// a project.
 const KUBE_PATH_PREFIXES: [&str; 2] = [
     "/kube/{tenant}",
     "/apis/resourcemanager.miloapis.com/v1alpha1/projects/{tenant}/control-plane",
 ];
 
-/// The port for a kube-apiserver.
+/// The configuration of the port to which a kube-apiserver forwards requests (API aggregation).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Aggregated {
-    /// Its address.
+    /// The address on which the port listens.
     pub listen: SocketAddr,
-    /// Its certificate, and the CA of the front proxy.
+    /// The port's certificate, and the CA that verifies the front proxy's client certificate.
     pub files: Files,
-    /// Whom it serves.
+    /// The kube-apiserver that the port accepts, and the default tenant for its requests.
     pub proxy: FrontProxy,
 }
 

@@ -1,4 +1,5 @@
-//! A request for objects: what its path and method ask for, and what all verbs need to answer it.
+//! A request to the Kubernetes API: the objects and the verb that its path and method name, and helpers that all verbs
+//! use.
 
 use allocator::access::Permission;
 use allocator::name::Name;
@@ -22,7 +23,7 @@ use crate::http::call::ApiRequest;
 pub(super) struct ResourcePath {
     pub(super) resource: ResourceKind,
     pub(super) namespace: Option<String>,
-    /// Empty for a collection.
+    /// The object's name. Empty if the path names a collection.
     pub(super) name: String,
 }
 
@@ -48,7 +49,7 @@ pub(super) struct KubeRequest<'a> {
     pub(super) target: ResourcePath,
     pub(super) query: Query,
     pub(super) format: Format,
-    /// It came through a kube-apiserver.
+    /// Whether the request came through a kube-apiserver.
     pub(super) is_aggregated: bool,
 }
 
@@ -73,7 +74,8 @@ impl ResourcePath {
         let mut all = ResourceKind::ALL.iter().copied();
         let resource = all
             .find(|resource| resource.kind().group == *group && resource.kind().plural == plural)?;
-        // A role in a namespace must not reach pools, nor a name in any namespace.
+        // Refuse a namespace for a cluster-scoped kind: RBAC in a namespace must not reach pools. Also refuse a
+        // namespaced object's name without a namespace, which would match in any namespace.
         let is_in_scope = if resource.kind().is_namespaced {
             namespace.is_some() || name.is_empty()
         } else {
@@ -113,7 +115,7 @@ impl ResourcePath {
 }
 
 impl KubeVerb {
-    /// Its name in discovery.
+    /// The verb's name in Kubernetes' discovery documents.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Get => "get",
@@ -127,7 +129,8 @@ impl KubeVerb {
         }
     }
 
-    /// The memory of a write. It has several copies of its object as JSON values, which are larger than their text.
+    /// The memory to reserve for a write with this verb. A write holds several copies of its object as JSON values,
+    /// which are larger than their text.
     pub(super) fn write_memory_bytes(self, resource: ResourceKind) -> usize {
         match (self, resource) {
             (_, ResourceKind::SliceConfigs) => 2 * POOL_RESERVATION_BYTES,
@@ -140,7 +143,7 @@ impl KubeVerb {
         }
     }
 
-    /// The least that it needs. The state machine checks each command again.
+    /// The least permission that this verb needs on a resource. The state machine checks each command again.
     pub(super) fn permission(self, resource: ResourceKind) -> Permission {
         match (self, resource) {
             (Self::Get | Self::List | Self::Watch, _) => Permission::Read,
@@ -152,7 +155,7 @@ impl KubeVerb {
 }
 
 impl KubeRequest<'_> {
-    /// An object of the requested kind.
+    /// Describes the object `name` of the requested kind, for error messages.
     pub(super) fn error_subject<'n>(&self, name: &'n str) -> Subject<'n> {
         Subject {
             kind: self.target.resource.kind(),
@@ -160,7 +163,9 @@ impl KubeRequest<'_> {
         }
     }
 
-    /// The objects of a list or watch. Kubernetes' own controllers ask only for metadata.
+    /// Returns the objects that a list or watch selects. Kubernetes' own controllers ask only for metadata, so such a
+    /// request includes pools' aliases, for the garbage collector. In a namespace it omits released blocks, for the
+    /// namespace controller.
     pub(super) fn selection(&self) -> Result<Selection, Status> {
         let mut selection = self.query.selection(
             self.target.resource.kind(),
@@ -173,7 +178,7 @@ impl KubeRequest<'_> {
         Ok(selection)
     }
 
-    /// An object, in the form that the client accepts.
+    /// Builds the response with one object, in the format that the client accepts.
     pub(super) fn respond(&self, status: StatusCode, object: Value) -> Response {
         let now_ms = self.server.access().wall_ms();
         json_value_response(
@@ -185,7 +190,7 @@ impl KubeRequest<'_> {
     }
 }
 
-/// A response with a document.
+/// Builds a response from a JSON value.
 pub(super) fn json_value_response(status: StatusCode, document: &Value) -> Response {
     raw_json_response(
         status,
@@ -193,7 +198,7 @@ pub(super) fn json_value_response(status: StatusCode, document: &Value) -> Respo
     )
 }
 
-/// A response with a body in JSON.
+/// Builds a response from a body that is already encoded as JSON.
 pub(super) fn raw_json_response(status: StatusCode, body: impl Into<Body>) -> Response {
     answer::raw_response(status, HeaderValue::from_static("application/json"), body)
 }

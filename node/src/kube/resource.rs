@@ -23,7 +23,7 @@ use serde_json::Value;
 use super::slices::{self, ClusterSubnet};
 use crate::http::read::{ALLOCATIONS_PER_LOCK, POOLS_PER_LOCK};
 
-/// A kind that is served.
+/// A Kubernetes kind that ipamd serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ResourceKind {
     Pools,
@@ -70,8 +70,9 @@ impl ResourceKind {
         }
     }
 
-    /// One step of a list: at most `limit` records after a key. They include all that have the selected namespace and name.
-    /// With `changed_at`, only those that this revision may have changed without naming them in an event.
+    /// Reads one step of a list: at most `limit` records after the key `after`. The records include all that have the
+    /// selected namespace and name, but the caller must still apply the selectors. With `changed_at`, returns only the
+    /// records that this revision may have changed without naming them in an event.
     pub(super) fn list_records_page(
         self,
         state: &State,
@@ -99,7 +100,7 @@ impl ResourceKind {
                 )
             }
             (Self::Pools | Self::Slices | Self::SliceConfigs, _, None) => {
-                // A slice comes with thousands of allocations.
+                // Read slices one at a time, because each may come with thousands of allocations.
                 let step = if self == Self::Pools {
                     POOLS_PER_LOCK
                 } else {
@@ -111,7 +112,8 @@ impl ResourceKind {
                         Some(revision) => pool.last_change() == revision,
                         None => self.may_select_pool(selection, pool),
                     };
-                    // An alias also changes with its other pools.
+                    // Always include a pool that has aliases, because an alias also changes when another of its pools
+                    // does.
                     is_selected || (with_aliases && pool.has_aliases())
                 };
                 let Page { items, next } =
@@ -165,7 +167,7 @@ impl ResourceKind {
                 return self.list_blocks_page(state, tenant, selection, changed_at, after, limit);
             }
         };
-        // A later edit has an event of its own.
+        // Skip records that were edited after `changed_at`, because the later edit has its own event.
         items.retain(|record| changed_at.is_none_or(|revision| record.revision() <= revision));
         Ok(Page {
             items,
@@ -190,7 +192,8 @@ impl ResourceKind {
                     name.is_none_or(|name| name.starts_with(&ip_allocation::name(namespace, claim)))
                 })
             });
-            // A watch also needs the changed objects that have left the selection.
+            // Apply the selectors only for a list. A watch (`changed_at`) also needs the changed objects that have left
+            // the selection.
             has_name && (changed_at.is_some() || self.may_select_claim(selection, claim))
         };
         // The claims of a namespace are adjacent, since their names begin with it.
@@ -212,7 +215,8 @@ impl ResourceKind {
         })
     }
 
-    /// Whether the selectors may accept the object of a pool. This spares the list the views and JSON of most others.
+    /// Whether the selectors may accept a pool's object. This cheap test saves building the view and JSON of most pools
+    /// that are not selected.
     fn may_select_pool(self, selection: &Selection, pool: PoolOutline<'_>) -> bool {
         let may_be_slice = || {
             (pool.fixed_prefix_length())
@@ -222,22 +226,24 @@ impl ResourceKind {
             && selection.matches_labels(|key| pool.labels().get(key).map(|value| &**value))
     }
 
-    /// The same for the object of a claim or of its block.
+    /// Whether the selectors may accept the object of a claim or of its block. This cheap test runs before the object
+    /// is built.
     fn may_select_claim(self, selection: &Selection, claim: ClaimOutline<'_>) -> bool {
         let may_have_pool = |pointer| selection.may_match_field(pointer, claim.pool().as_str());
-        // A claim's `spec` repeats what its client wrote, which may be an alias of the pool.
+        // A claim that stores its `spec` as the client wrote it may name the pool by an alias there, so `spec.poolRef`
+        // cannot be tested here.
         let has_own_spec = || self == Self::Claims && claim.annotation(SPEC_ANNOTATION).is_some();
         selection.matches_labels(|key| claim.label(key))
             && may_have_pool("/status/poolRef/name")
             && (may_have_pool("/spec/poolRef/name") || has_own_spec())
     }
 
-    /// Whether the list has aliases: the names of pools that were renamed, split or merged.
+    /// Whether the list includes aliases: the former names of pools that were renamed, split or merged.
     pub(super) fn lists_aliases(self, selection: &Selection) -> bool {
         self == Self::Pools && selection.with_aliases
     }
 
-    /// The record of a pool or alias, if the list has it.
+    /// Returns the record of a pool or alias as this kind, or `None` if a list of this kind omits it.
     pub(super) fn record_for_pool(
         self,
         state: &State,
@@ -273,7 +279,7 @@ impl From<ClusterSubnet> for KubeObjectRecord {
 }
 
 impl KubeObjectRecord {
-    /// The [`ViewBytes`] of its views.
+    /// The total [`ViewBytes`] of the record's views.
     pub(super) fn view_bytes(&self) -> u64 {
         match self {
             Self::Pool(view) => view.view_bytes(),
@@ -288,7 +294,8 @@ impl KubeObjectRecord {
         }
     }
 
-    /// The record that a command has created or edited; `None` if it existed before the creation.
+    /// Returns the record that a command has created or edited, or `None` if a creation found that the object already
+    /// existed.
     pub(super) fn from_outcome(outcome: Outcome) -> Option<Self> {
         match outcome {
             Outcome::PoolCreated(view) | Outcome::PoolEdited(view) => Some(Self::Pool(view)),
@@ -310,11 +317,12 @@ impl KubeObjectRecord {
         }
     }
 
-    /// The revision of its last edit. A pool's `resourceVersion` may be later, since it follows the capacity too.
+    /// The revision of the record's last edit. A pool's `resourceVersion` may be later, since that also changes with
+    /// the pool's capacity.
     pub(super) fn revision(&self) -> u64 {
         match self {
             Self::Pool(view) | Self::Slice(view, _) => view.revision,
-            // Its `spec` lists the allocations.
+            // A `SliceConfig`'s `spec` lists the pool's allocations, so a change of the allocations counts as an edit.
             Self::SliceConfig(view, _) => view.revision.max(view.content_revision),
             Self::Worker(subnet) => subnet.allocation.revision,
             Self::Class(view) => view.revision,
@@ -323,7 +331,8 @@ impl KubeObjectRecord {
         }
     }
 
-    /// Whether it is known to have been created after the state had issued this generation.
+    /// Whether the record is known to have been created after the state issued `generation`. Always false for pools and
+    /// classes.
     pub(super) fn is_created_after_generation(&self, generation: u64) -> bool {
         match self {
             Self::Pool(_) | Self::Slice(..) | Self::SliceConfig(..) | Self::Class(_) => false,
@@ -334,7 +343,7 @@ impl KubeObjectRecord {
     }
 }
 
-/// Whether a list of `IPAllocation`s has this block, apart from its selectors.
+/// Whether a list of `IPAllocation`s includes this block, before label and field selectors are applied.
 pub(super) fn is_listed_block(state: &State, block: &ClaimBlock, selection: &Selection) -> bool {
     !block.view.spec.is_range()
         && match selection.released_blocks {
@@ -344,7 +353,8 @@ pub(super) fn is_listed_block(state: &State, block: &ClaimBlock, selection: &Sel
         }
 }
 
-/// The former names of a pool. A name that several pools share belongs to the first.
+/// Returns a view for each alias (former name) of a pool. An alias that several pools share is returned only for the
+/// first of them.
 fn pool_views_for_aliases<'a>(
     state: &'a State,
     pool: &'a PoolView,
@@ -354,7 +364,8 @@ fn pool_views_for_aliases<'a>(
     views.filter(|view| view.alias_of.first() == Some(&pool.spec.name))
 }
 
-/// Whether the deletion of a namespace leaves this block alone: it is in its grace period, or only another tenant may reclaim it.
+/// Whether a released block stays when its namespace is deleted: it is in its grace period, is not retained, or only
+/// another tenant may reclaim it.
 fn survives_namespace_deletion(state: &State, claim: &ClaimView) -> bool {
     let Some(released_at_ms) = claim.released_at_ms else {
         return false;

@@ -1,4 +1,5 @@
-//! Answers one request: finds out who asks for what, applies the HTTP server's limits, and calls the verb.
+//! Serves one request to the Kubernetes API: authenticates and authorizes it, applies the HTTP server's limits, and
+//! calls the verb's handler.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -47,7 +48,7 @@ static DISCOVERY_DOCUMENTS: LazyLock<BTreeMap<String, String>> = LazyLock::new(|
 #[derive(Debug)]
 pub(super) struct KubeApi {
     server: Server,
-    /// Set on the port for a kube-apiserver.
+    /// The accepted front proxy, on the port for a kube-apiserver. `None` for direct access on the HTTP port.
     proxy: Option<FrontProxy>,
     metrics: [RouteMetrics; METRIC_METHOD_LABELS.len()],
 }
@@ -161,7 +162,8 @@ impl KubeApi {
             is_aggregated: user.is_some(),
         };
         let answering = pin!(async {
-            // A write keeps the object that it has read while it waits for the cluster.
+            // Reserve a write's memory first, because it holds the object that it has read while it waits for the
+            // cluster.
             if permission != Permission::Read {
                 call.meter
                     .reserve(verb.write_memory_bytes(request.target.resource))
@@ -210,11 +212,13 @@ async fn authorize_kube_request(
     call.authorization = admitted;
     let forbidden = || Problem::forbidden(permission.role(), Some(tenant));
     outcome.map_err(|problem| match problem.known_code() {
-        // Kubernetes' controllers would take a 404 to mean that there are no objects.
+        // Through a kube-apiserver, report a hidden tenant as 403. Kubernetes' controllers would take a 404 to mean
+        // that there are no objects.
         Some(Code::TenantNotFound) if user.is_some() => forbidden(),
         _ => problem,
     })?;
-    // The role `node` passes for any write, which the state machine then judges. Here a write also reads.
+    // Refuse callers that have only the access role `node`. `authorize` lets that role pass for any write, which the
+    // state machine then checks, but a write in this API also reads objects.
     let identity = call
         .authorization
         .identity
@@ -237,9 +241,11 @@ async fn authorize_kube_request(
     Ok(())
 }
 
-/// The documents that describe the API. They are the same for every tenant, and need no credentials.
+/// Returns the discovery document at `path`, if there is one. These documents describe the API, are the same for every
+/// tenant, and need no credentials.
 fn discovery_response(path: &str, accept: &str) -> Option<Response> {
-    // kubectl does not apply a `List` without this document. An empty one leaves validation to the server.
+    // Serve an empty OpenAPI v2 document. kubectl does not apply a `List` without one, and an empty one leaves
+    // validation to the server.
     if path == "openapi/v2" && accept.contains("protobuf") {
         return Some(answer::raw_response(
             StatusCode::OK,
@@ -253,7 +259,7 @@ fn discovery_response(path: &str, accept: &str) -> Option<Response> {
             document.as_str(),
         ));
     }
-    // Every namespace exists. Otherwise kubectl reports a missing object as a missing namespace.
+    // Report that every namespace exists. Otherwise kubectl would report a missing object as a missing namespace.
     let name = path
         .strip_prefix("api/v1/namespaces/")
         .filter(|name| api::kube::metadata::is_namespace(name))?;

@@ -1,7 +1,10 @@
-//! Finds the clusters of slices in the state.
+//! Finds the clusters of `KubeSlice` slices in the state. A slice is a pool, and each of its clusters has a claim in
+//! it.
 //!
-//! 1. The claims decide which clusters a slice has, so every client sees the same ones. The slice's record only orders them.
-//! 2. If the name of a `WorkerSliceConfig` stands for two subnets, no object has that name: a cluster might take the wrong one.
+//! 1. The claims decide which clusters a slice has, so every client sees the same clusters. The slice's record only
+//!    orders them.
+//! 2. If the name of a `WorkerSliceConfig` stands for two subnets, no object has that name, because a cluster might
+//!    otherwise take the wrong subnet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +31,8 @@ pub(super) struct ClusterSubnet {
     pub(super) allocation: AllocationView,
 }
 
-/// The `WorkerSliceConfig` that shows a claim, if its pool is a slice and the claim is a cluster's.
+/// The `WorkerSliceConfig` that would show a claim. The object exists only if the claim's pool is a slice, and the
+/// claim belongs to one of its clusters.
 pub(super) struct WorkerCandidate<'a> {
     pub(super) name: String,
     pub(super) cluster: &'a str,
@@ -36,7 +40,8 @@ pub(super) struct WorkerCandidate<'a> {
 }
 
 impl<'a> WorkerCandidate<'a> {
-    /// `None` if the claim could not be a cluster's in any pool.
+    /// Returns the `WorkerSliceConfig` candidate for a claim, or `None` if the claim's name and owner do not fit a
+    /// cluster of any slice.
     pub(super) fn of(claim: &'a ClaimView) -> Option<Self> {
         let cluster = cluster_in_name(&claim.spec.name, claim.spec.owner.as_ref())?;
         let name = worker_slice_config::name(claim.pool.as_str(), cluster);
@@ -47,7 +52,7 @@ impl<'a> WorkerCandidate<'a> {
         })
     }
 
-    /// The record of the object that has its name now.
+    /// Returns the record of the `WorkerSliceConfig` that currently has this candidate's name.
     pub(super) fn find(&self, state: &State) -> Option<ClusterSubnet> {
         worker_named(state, &self.claim.spec.tenant, &self.name)
     }
@@ -60,7 +65,7 @@ fn cluster_in_name<'a>(claim: &Name, owner: Option<&'a Owner>) -> Option<&'a str
     slice.ends_with('.').then_some(cluster)
 }
 
-/// The first allocations of a pool that pass a filter, by address.
+/// Returns up to `limit` allocations of a pool that pass a filter, in address order.
 pub(super) fn pool_allocations(
     state: &State,
     pool: &PoolView,
@@ -81,7 +86,8 @@ pub(super) fn pool_allocations(
     allocations
 }
 
-/// The cluster that has an allocation of a slice, or has released it. Its claim may be named after an alias.
+/// Returns the cluster that holds, or has released, an allocation of a slice. The cluster's claim may be named after an
+/// alias of the slice.
 pub(super) fn cluster_of(slice: &PoolView, allocation: &AllocationView) -> Option<Name> {
     let (tenant, claim) = allocation.claim.as_ref()?;
     let aliases = slice.spec.aliases.iter().map(|it| &it.name);
@@ -91,7 +97,8 @@ pub(super) fn cluster_of(slice: &PoolView, allocation: &AllocationView) -> Optio
         .filter(|_| *tenant == allocation.tenant && allocation.purpose == Purpose::Claim)
 }
 
-/// The record of a slice with its current clusters: those of the stored order, and then the others by generation.
+/// Returns a slice's record with its current clusters. The clusters in the stored order come first, and the rest follow
+/// by generation.
 pub(super) fn current_record(state: &State, pool: &PoolView) -> SliceRecord {
     let stored = state.slice_record(&pool.spec.tenant, &pool.spec.name);
     let positions: BTreeMap<&Name, usize> =
@@ -118,7 +125,7 @@ pub(super) fn current_record(state: &State, pool: &PoolView) -> SliceRecord {
     }
 }
 
-/// One step through a tenant's active claims, which include those of all clusters.
+/// Reads a page of the tenant's active claims that may belong to a slice's cluster, judging by their name and owner.
 pub(super) fn possible_cluster_claims(
     state: &State,
     tenant: &Name,
@@ -127,7 +134,7 @@ pub(super) fn possible_cluster_claims(
 ) -> Result<Page<ClaimBlock, ListKey>, Rejection> {
     let is_wanted =
         |claim: ClaimOutline<'_>| cluster_in_name(claim.name(), claim.owner()).is_some();
-    // Each cluster comes with a view of its pool.
+    // Use the step size for pools, because the caller reads a view of the pool for each cluster.
     let limit = limit.min(POOLS_PER_LOCK);
     let mut page = state.allocations_by_claim(tenant, &is_wanted, None, after, limit)?;
     page.items.retain(|it| it.view.phase != Phase::Released);
@@ -160,7 +167,8 @@ pub(super) fn subnets_named(state: &State, tenant: &Name, name: &str) -> Vec<Clu
     subnets
 }
 
-/// The record of the `WorkerSliceConfig` of that name (2).
+/// Returns the record of the `WorkerSliceConfig` `name`, or `None` unless the name stands for exactly one subnet
+/// (invariant 2).
 pub(super) fn worker_named(state: &State, tenant: &Name, name: &str) -> Option<ClusterSubnet> {
     let [only] = subnets_named(state, tenant, name).try_into().ok()?;
     Some(only)

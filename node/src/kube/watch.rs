@@ -42,12 +42,12 @@ struct KubeWatcher {
     auth: WatchAuth,
     resource: ResourceKind,
     format: Format,
-    /// The walk through the existing objects, before the events.
+    /// The cursor over the existing objects, which are read before any events. `None` once they have been read.
     initial_list: Option<ObjectListCursor>,
     start_mode: WatchInitialEvents,
     changes: ChangeCursor,
     cache: ClientCache,
-    /// The last step reached the end of the history.
+    /// Whether the last read reached the end of the history.
     is_at_head: bool,
     /// When the next bookmark is due, if the client wants any.
     bookmark_at: Option<Instant>,
@@ -90,7 +90,8 @@ pub(super) async fn handle_watch(request: &KubeRequest<'_>) -> Result<Response, 
     };
     let origin = list::wait_until_fresh(request, consistency).await?;
     let sent_up_to = resumed.unwrap_or(EventId::end_of(origin.revision));
-    // A version from the future is another server's, and an earlier tenant of the same name is another tenant.
+    // Refuse a `resourceVersion` from the future, which is another cluster's, and one from before the tenant was
+    // created, which belongs to an earlier tenant of the same name.
     let first_visible =
         applied.read(|state| request.call.authorization.first_visible_revision(state));
     if sent_up_to.revision > origin.revision
@@ -142,11 +143,12 @@ impl KubeWatcher {
     /// The next bytes of the stream; `None` at its end.
     async fn next_chunk(&mut self) -> Option<Bytes> {
         loop {
-            // Before the read: the budget covers a chunk only if it is returned at once.
+            // Wait for the turn before reading, not after: the response budget covers a chunk only if it is returned at
+            // once.
             if !self.is_at_head {
                 self.slot.feed().throttle_history_read().await;
             }
-            // Any later event wakes it.
+            // Mark the latest event as seen before reading, so that any later event wakes this watcher.
             self.latest_event.borrow_and_update();
             let is_over =
                 Instant::now() >= self.ends_at || self.slot.feed().shutdown_token().is_cancelled();
@@ -167,7 +169,7 @@ impl KubeWatcher {
                     }
                 }
             };
-            // Checked after the read, which may be from a newer state than the last check.
+            // Check the credential after the read, because the read may have seen a newer state than the last check.
             if !self.auth.is_valid(self.server.replica().applied()) {
                 return None;
             }
@@ -193,7 +195,8 @@ impl KubeWatcher {
         }
     }
 
-    /// One step through the objects that exist.
+    /// Reads the next page of existing objects into the watch's cache, and writes them as `ADDED` events if the client
+    /// wants initial events.
     fn write_initial_objects(&mut self, bytes: &mut Vec<u8>) {
         let Some(mut cursor) = self.initial_list.take() else {
             return;
@@ -207,7 +210,7 @@ impl KubeWatcher {
                 self.write_event(bytes, "ADDED", object);
             }
         } else if self.cache.has_overflowed() && self.resource != ResourceKind::Pools {
-            // The cache has room only for aliases.
+            // Stop reading existing objects. The cache is full except for aliases, which only lists of pools have.
             return;
         }
         if !cursor.is_done() {
@@ -220,7 +223,8 @@ impl KubeWatcher {
         }
     }
 
-    /// One step through the history. Returns whether its end is reached.
+    /// Reads the next page of changes from the history, and writes their events. Returns whether the end of the history
+    /// is reached.
     fn write_history_events(&mut self, bytes: &mut Vec<u8>) -> Result<bool, Status> {
         let applied = self.server.replica().applied();
         let (page, read_at) =

@@ -1,7 +1,8 @@
-//! The changes of `WorkerSliceConfig`s, which depend on both a claim and its pool.
+//! Computes the watch events of `WorkerSliceConfig`s, which depend on both a claim and its pool.
 //!
-//! The history only says which names to look at. The current state says what they stand for. A claim has its latest pool, so
-//! after a rename, split or merge, only the watch's record of its client has the former names.
+//! The history only says which object names to check. The current state says which subnets they stand for. A claim
+//! shows its latest pool, so after a pool's rename, split or merge, only the watch's `ClientCache` has the objects'
+//! former names.
 
 use allocator::State;
 use allocator::state::{ClaimBlock, ClaimBlockChange};
@@ -13,7 +14,7 @@ use super::client_cache::ObjectChange;
 use super::resource::KubeObjectRecord;
 use super::slices::{self, WorkerCandidate};
 
-/// The changes by what a revision has done to the blocks of one claim name.
+/// Returns the changes of `WorkerSliceConfig`s that follow from a revision's changes to the blocks of one claim name.
 pub(super) fn changes_of_blocks(
     state: &State,
     blocks: &ClaimBlockChange,
@@ -24,7 +25,8 @@ pub(super) fn changes_of_blocks(
         .map(|all| WorkerCandidate::of(&all.iter().find(is_active)?.view));
     let stays = before.as_ref().map(|it| &it.name) == after.as_ref().map(|it| &it.name);
     let ended = before.filter(|_| !stays).map(|old| match old.find(state) {
-        // Another subnet may have the name to itself now. A cluster that has returned since has an event of its own.
+        // If two subnets shared this name, the remaining one now has the object. If the cluster has returned after this
+        // revision, report the deletion anyway: the return has its own event.
         Some(other) if other.allocation.revision <= revision => {
             ObjectChange::MaybeModified(other.into())
         }
@@ -32,7 +34,7 @@ pub(super) fn changes_of_blocks(
     });
     let current = after.and_then(|new| {
         let mut subnets = slices::subnets_named(state, &new.claim.spec.tenant, &new.name);
-        // Without a subnet, a later revision has ended the object.
+        // If no subnet has the name, report nothing: a later revision has deleted the object.
         let record = KubeObjectRecord::from(subnets.pop()?);
         Some(match (subnets.is_empty(), stays) {
             (false, _) => deletion(&new),
@@ -43,7 +45,7 @@ pub(super) fn changes_of_blocks(
     ended.into_iter().chain(current).collect()
 }
 
-/// The change by what a revision may have done to the pool of a claim.
+/// Returns the change of a claim's `WorkerSliceConfig` after a revision that may have changed the claim's pool.
 pub(super) fn change_of_pool(
     state: &State,
     claim: &ClaimView,
@@ -51,7 +53,7 @@ pub(super) fn change_of_pool(
 ) -> Option<ObjectChange> {
     let candidate = WorkerCandidate::of(claim)?;
     match candidate.find(state) {
-        // A later change of the claim has an event of its own.
+        // Skip a claim that has changed again since, because the later change has its own event.
         Some(subnet) if subnet.allocation.revision > revision => None,
         Some(subnet) => Some(ObjectChange::MaybeModified(subnet.into())),
         None => Some(deletion(&candidate)),

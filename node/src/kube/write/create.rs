@@ -117,13 +117,15 @@ pub(super) async fn create_object(
     })
 }
 
-/// Unlike an `IPClaim`, an `IPPool` has no key that declares Kubernetes as its manager.
+/// Returns the manager to set on a pool that is created as an `IPPool`: Kubernetes, unless the pool has another manager
+/// or the state version is too old. Unlike an `IPClaim`, an `IPPool` has no label or annotation that declares
+/// Kubernetes as its manager.
 fn manager_to_request(spec: &PoolSpec, state_version: u32) -> Option<Manager> {
     (state_version >= MANAGER_STATE_VERSION && legacy::pool_manager(spec).is_none())
         .then_some(Manager::Kubernetes)
 }
 
-/// The refusal of a claim whose name retains a block on other terms.
+/// Returns the 409 for a new claim that differs from the earlier claim of its name, whose block is still retained.
 fn retained_block_conflict_error(
     request: &KubeRequest<'_>,
     subject: Subject<'_>,
@@ -137,7 +139,8 @@ fn retained_block_conflict_error(
         .with_cause("AllocationRetained", &name, None)
 }
 
-/// A retained `IPAllocation` has the name that a new claim's would have. So the claim must get that block back.
+/// Refuses a new claim that would not get back the block that is retained under its name, because both `IPAllocation`s
+/// would have the same name. May set the claim's owner so that the block returns.
 async fn require_retained_block_reuse(
     request: &KubeRequest<'_>,
     subject: Subject<'_>,
@@ -149,7 +152,8 @@ async fn require_retained_block_reuse(
         return Ok(());
     };
     require_same_namespace(request, subject, &retained)?;
-    // `ipamctl apply` makes `spec.ownerRef` the owner, and a block returns only to its owner.
+    // Try the retained block's owner in a dry run, and adopt it if the block returns. `ipamctl apply` makes
+    // `spec.ownerRef` the owner, and a block returns only to its owner.
     if retained.spec.owner.is_some() && ClaimIdentity::of(&retained.spec).is_managed {
         let mut owned = spec.clone();
         owned.owner.clone_from(&retained.spec.owner);
@@ -161,7 +165,7 @@ async fn require_retained_block_reuse(
             return Ok(());
         }
     }
-    // A block in a grace period is freed automatically.
+    // A block in its grace period does not hinder the new claim, because it is freed automatically.
     if retained.reclaim_at_ms.is_some() {
         return Ok(());
     }
@@ -177,12 +181,13 @@ async fn require_retained_block_reuse(
                 .status(409, message)
                 .with_cause("AllocationRetained", &name, None))
         }
-        // The creation itself reports any refusal.
+        // Ignore a refusal of the dry run, because the real creation will report it.
         Ok(_) | Err(_) => Ok(()),
     }
 }
 
-/// `web` in the namespace `frontend` and `frontend.web` in `default` have the same name in ipamd.
+/// Refuses the request if the claim `other` belongs to another namespace. Names can collide: `web` in the namespace
+/// `frontend` and `frontend.web` in `default` have the same name in ipamd.
 fn require_same_namespace(
     request: &KubeRequest<'_>,
     subject: Subject<'_>,

@@ -81,7 +81,7 @@ pub(in crate::kube) async fn handle_delete_collection(
     )
 }
 
-/// Sends a deletion; `false` if the record has changed since it was read.
+/// Proposes an object's deletion. Returns `false` if the record has changed since it was read.
 async fn try_delete_object(
     request: &KubeRequest<'_>,
     record: &KubeObjectRecord,
@@ -101,7 +101,7 @@ async fn try_delete_object(
     match propose_and_log_outcome(request, command, deletion.is_dry_run).await {
         Ok(Outcome::ClaimAlreadyReleased(_)) => Err(subject.not_found()),
         Ok(_) => Ok(true),
-        // A retained block is taken if its claim has come back.
+        // `address_taken` also means that the record has changed: the claim has got its retained block back.
         Err(problem)
             if is_revision_conflict(&problem)
                 || problem.known_code() == Some(Code::AddressTaken) =>

@@ -160,7 +160,7 @@ async fn modify_object(
     Err(subject.modified())
 }
 
-/// Sends an edit; `None` if the record has changed since it was read.
+/// Proposes an object's edit, and returns the new record. Returns `None` if the record has changed since it was read.
 async fn try_update_object(
     request: &KubeRequest<'_>,
     record: &KubeObjectRecord,

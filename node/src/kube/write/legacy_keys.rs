@@ -1,13 +1,15 @@
 //! Keeps the [legacy keys](allocator::legacy) that an edit drops without naming them.
 //!
-//! An edit is sent as the difference of two objects. There, a key that a replacement omits would look like an explicit removal.
+//! An edit is sent as the difference between the current and the updated object. If a client replaces the object and
+//! omits such a key, that would look like an explicit removal.
 
 use allocator::legacy::{CLAIM_KEYS, POOL_KEYS, TAKEN_FROM_ANNOTATION};
 use serde_json::Value;
 
 use crate::kube::resource::KubeObjectRecord;
 
-/// Copies to `updated` the legacy keys that it has lost, unless `patch` names them. Returns a warning for each.
+/// Copies the legacy labels and annotations that `updated` lacks from `current`, unless `patch` names them. Returns a
+/// warning for each copied key.
 pub(super) fn keep_legacy_keys(
     record: &KubeObjectRecord,
     current: &Value,
@@ -15,7 +17,8 @@ pub(super) fn keep_legacy_keys(
     patch: Option<&Value>,
 ) -> Vec<String> {
     let (keys, mark) = match record {
-        // Before state version 6, only this annotation records that a pool has taken in hosts.
+        // Also keep a pool's `ipamd/taken-from` annotation. Before state version 6, only that annotation records that
+        // the pool has taken over claims from another pool.
         KubeObjectRecord::Pool(_) => (POOL_KEYS, Some(TAKEN_FROM_ANNOTATION)),
         KubeObjectRecord::Claim(_) => (CLAIM_KEYS, None),
         KubeObjectRecord::Class(_)

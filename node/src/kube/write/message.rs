@@ -19,7 +19,8 @@ pub(super) fn validate_object(
 ) -> Result<Vec<String>, Status> {
     let target = &request.target;
     let unknown = schema::check(target.resource.kind(), object)?;
-    // They could not be stored anyway, and their parsed form can be thousands of times larger.
+    // Refuse oversized `managedFields` early. They could not be stored anyway, and their parsed form can be thousands
+    // of times larger.
     if object["metadata"]["managedFields"].to_string().len() > 2 * LONG_ANNOTATION_BYTES_MAX {
         let allowed = format!("at most {LONG_ANNOTATION_BYTES_MAX} bytes");
         let subject = request.error_subject(kube_object_name(object));
@@ -60,12 +61,12 @@ pub(super) fn validate_object(
     Ok(warnings)
 }
 
-/// Which of the accepted media types the body has.
+/// Returns the media type of the request's body if it is in `accepted`, or else a 415 status.
 pub(super) fn require_media_type(
     request: &KubeRequest<'_>,
     accepted: &[&'static str],
 ) -> Result<&'static str, Status> {
-    // `kubectl create --raw` states none.
+    // Default to JSON, because `kubectl create --raw` sends no content type.
     let given = request
         .call
         .header("content-type")?
@@ -97,7 +98,8 @@ pub(super) fn written_object_response(
     mut warnings: Vec<String>,
 ) -> Response {
     let mut object = record.to_kube_object();
-    // A CIDR loses its host bits, and a claim that has grown accepts its former length. The label `vlan` sets its field.
+    // Warn if the stored `spec` differs from what the client wrote: a CIDR loses its host bits, a claim that has grown
+    // accepts its former length, and the label `vlan` sets `spec.vlan`.
     for field in ["cidr", "prefixLength", "vlan"] {
         let (stated, actual) = (&stated["spec"][field], &object["spec"][field]);
         if !stated.is_null() && !actual.is_null() && stated != actual {
@@ -107,7 +109,8 @@ pub(super) fn written_object_response(
         }
     }
     if request.query.is_dry_run() == Ok(true) {
-        // The revision of a dry run never comes to exist, and `kubectl diff` would show it as a change.
+        // Show the stored `resourceVersion` after a dry run. The dry run's own revision never comes to exist, and
+        // `kubectl diff` would show it as a change.
         let stored = request.server.replica().applied().read(|state| {
             let selection = options::Selection::one(
                 request.target.namespace.as_deref(),
@@ -130,7 +133,7 @@ pub(super) fn written_object_response(
     }
     let mut response = request.respond(status, object);
     for warning in warnings {
-        // RFC 7234 §5.5: a quoted string.
+        // The text of a `Warning` header is a quoted string (RFC 7234 §5.5).
         let text = warning.replace('\\', "\\\\").replace('"', "\\\"");
         if let Ok(value) = HeaderValue::try_from(format!("299 - \"{text}\"")) {
             response.headers_mut().append(WARNING, value);

@@ -16,9 +16,11 @@ use crate::kube::request::KubeRequest;
 use crate::kube::resource::KubeObjectRecord;
 use crate::logging::events;
 
-/// How often a write starts over. In each round, one of the competing writes succeeds.
+/// The maximum number of attempts of a write that conflicts with other writes to the same object. In each round, one of
+/// the competing writes succeeds.
 pub(super) const WRITE_ATTEMPTS_MAX: u32 = 32;
-/// How much the longest pause grows with each attempt. Without pauses, the writes at the leader would win every round.
+/// How much the longest random pause before a retry grows with each attempt. Without pauses, the writes that the leader
+/// receives would win every round.
 const RETRY_PAUSE_STEP: Duration = Duration::from_millis(20);
 
 pub(super) fn is_revision_conflict(problem: &Problem) -> bool {
@@ -28,7 +30,8 @@ pub(super) fn is_revision_conflict(problem: &Problem) -> bool {
     )
 }
 
-/// Checks the `uid` and the `resourceVersion` that a client states. Any version since the record's last edit is current.
+/// Checks the `uid` and the `resourceVersion` that a client sent against the current object. Any `resourceVersion`
+/// since the record's last edit is accepted.
 pub(super) fn require_preconditions(
     request: &KubeRequest<'_>,
     record: &KubeObjectRecord,
@@ -58,7 +61,8 @@ pub(super) fn require_preconditions(
     }
 }
 
-/// The object in the path, with all writes that were acknowledged before. Attempts count from 0.
+/// Reads the object that the request's path names, with all previously acknowledged writes. `attempt` counts from 0,
+/// and a retry first pauses for a random time.
 pub(super) async fn read_latest_object(
     request: &KubeRequest<'_>,
     attempt: u32,
@@ -117,10 +121,10 @@ pub(super) async fn propose_and_log_outcome(
             _,
         )
         | (Err(_), None) => {}
-        // The write starts over.
+        // Do not count a revision conflict as a refusal, because the write is retried.
         (Err(problem), _) if is_revision_conflict(problem) => {}
         (Ok((outcome, revision)), _) => {
-            // A slice's claims and releases.
+            // Count and log the claims and releases inside a slice's write.
             count_and_log_claim_outcome(server, call, outcome, *revision);
             let operation = format!("kube_{}", call.parts.method.as_str().to_lowercase());
             events::log_generic_change(

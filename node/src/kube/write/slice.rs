@@ -1,7 +1,8 @@
 //! Creates, updates and deletes a `SliceConfig`, each with one command.
 //!
-//! Any pool of the right shape is shown as a slice, but it is written only if nothing except its clusters uses it. The command
-//! applies only to the version of the pool and its allocations that was checked.
+//! Any pool with one IPv4 range and a suitable fixed prefix length is shown as a slice, but it is written only if
+//! nothing except its clusters uses it. The command applies only to the version of the pool and its allocations that
+//! was checked.
 
 use std::collections::BTreeMap;
 
@@ -29,10 +30,11 @@ use crate::kube::request::KubeRequest;
 use crate::kube::resource::KubeObjectRecord;
 use crate::kube::slices::{self, SLICE_ALLOCATIONS_MAX};
 
-/// Maximum size of the claims of one write as JSON. Each has a copy of the slice's labels.
+/// Maximum total size, as JSON, of the claims that one write of a slice creates. Each claim has a copy of the slice's
+/// labels.
 const CLAIMS_BYTES_MAX: usize = 1 << 20;
 
-/// The claim of each cluster, as its release.
+/// For each cluster of a slice, by name, the command that would release its claim.
 type ClusterClaims = BTreeMap<Name, ClaimRelease>;
 
 pub(super) async fn create_slice(
@@ -70,7 +72,7 @@ pub(super) async fn create_slice(
     written.ok_or_else(|| subject.modified())
 }
 
-/// `None` if the slice has changed since it was read.
+/// Proposes a slice's update, and returns the new record. Returns `None` if the slice has changed since it was read.
 pub(super) async fn try_update_slice(
     request: &KubeRequest<'_>,
     subject: Subject<'_>,
@@ -97,7 +99,7 @@ pub(super) async fn try_update_slice(
     propose(request, subject, write, &after.paths).await
 }
 
-/// The command that deletes a slice, unless it changes first.
+/// Returns the command that deletes a slice, and that fails if the slice changes first.
 pub(super) fn build_slice_deletion(
     state: &State,
     subject: Subject<'_>,
@@ -125,7 +127,8 @@ fn version_of(pool: &PoolView) -> SliceVersion {
     }
 }
 
-/// Returns the clusters' claims, and a block that another claim has released, if there is one.
+/// Checks that only a slice's clusters use its pool. Returns the clusters' claims, and a released block of any other
+/// claim, if there is one.
 fn check_only_clusters(
     state: &State,
     subject: Subject<'_>,
@@ -194,7 +197,8 @@ fn check_only_clusters(
     Ok((claims, kept))
 }
 
-/// After a merge, the manifest of one former slice would release the clusters of the other.
+/// Refuses a slice with a claim that is still named after a former slice. After a merge, the manifest of one former
+/// slice would otherwise release the clusters of the other.
 fn check_claims_are_renamed(
     subject: Subject<'_>,
     claims: &ClusterClaims,
@@ -214,7 +218,8 @@ fn check_claims_are_renamed(
     Ok(())
 }
 
-/// A setting by which the pool serves something else, or would not keep the subnets of clusters.
+/// Returns why a pool's settings keep it from being written as a slice: the pool serves another purpose, or would not
+/// keep the clusters' subnets. `None` if the settings are suitable.
 fn unsuitable_setting(pool: &PoolView) -> Option<String> {
     let spec = &pool.spec;
     let reasons = [
@@ -239,7 +244,8 @@ fn unsuitable_setting(pool: &PoolView) -> Option<String> {
     reasons.into_iter().flatten().next()
 }
 
-/// Not 409, which clients retry.
+/// Returns the refusal for a pool that cannot be written as a `SliceConfig`. The status is 403, because clients retry a
+/// 409.
 fn read_only_status(subject: Subject<'_>, reason: &str) -> Status {
     let name = subject.name;
     subject.status(403, format!("the pool {name} cannot be written as a SliceConfig, because {reason}. ipamctl can change it."))

@@ -1,7 +1,7 @@
 //! Keeps an edit of an `IPPool` from removing its VLAN by accident.
 //!
-//! A replacement may come from a manifest or a client that lacks the VLAN fields. And a manifest that moves the ID from the label
-//! to `spec.vlan`, or back, removes one of the two.
+//! A replacement may come from a manifest or a client that lacks the VLAN fields. Also, a manifest that moves the VLAN
+//! ID from the label `vlan` to `spec.vlan`, or back, removes either the label or the field.
 
 use api::kube::managed_fields::LAST_APPLIED_ANNOTATION;
 use api::kube::{Status, Subject};
@@ -10,7 +10,8 @@ use serde_json::Value;
 
 use super::legacy_keys::changes_pointer;
 
-/// Copies to `updated` the VLAN fields that it has lost, unless `patch` names them. Returns a warning for each.
+/// Copies the VLAN fields that `updated` lacks from `current`, unless `patch` names them. Returns a warning for each
+/// copied field.
 pub(super) fn keep_vlan_fields(
     current: &Value,
     updated: &mut Value,
@@ -40,8 +41,8 @@ pub(super) fn applied_manifest(current: &Value, updated: &Value) -> Value {
         .unwrap_or_default()
 }
 
-/// Keeps the label while `spec.vlan` stays, and `spec.vlan` while the manifest has the label. Returns a warning if the user may
-/// have meant to remove the VLAN.
+/// Keeps the label `vlan` as long as `spec.vlan` stays, and keeps `spec.vlan` as long as the manifest has the label.
+/// Returns a warning if the user may have meant to remove the VLAN.
 pub(super) fn reconcile_vlan_label(
     subject: Subject<'_>,
     current: &Value,
@@ -50,7 +51,8 @@ pub(super) fn reconcile_vlan_label(
 ) -> Result<Option<String>, Status> {
     let stated = &manifest["spec"]["vlan"];
     if let Some(label) = vlan_label(manifest) {
-        // Each apply would send only the one that differs, and so switch between the two IDs.
+        // Refuse a manifest whose label and `spec.vlan` differ. Each apply would send only the value that differs from
+        // the stored ID, and so alternate between the two IDs.
         let id = stated.as_u64().or_else(|| stated.as_str()?.parse().ok());
         if id.is_some() && id != id_in_text(label).map(u64::from) {
             let problem = "contradicts the label vlan";

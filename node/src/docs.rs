@@ -16,7 +16,7 @@ use crate::config::ServeFlags;
 use crate::dev::DevFlags;
 use crate::http::Limits;
 
-/// The generated part of a page is between these lines.
+/// This marker and the next are the lines that enclose the generated part of a reference page.
 const GENERATED_BEGIN_MARKER: &str =
     "<!-- made from the code: UPDATE_DOCS=1 cargo test --workspace --lib docs -->\n";
 const GENERATED_END_MARKER: &str = "<!-- end -->\n";
@@ -65,7 +65,7 @@ fn render_flags_table(command: &clap::Command) -> String {
             write!(out, " [default: {}]", default.to_str().unwrap()).unwrap();
         }
         let words = argument.get_possible_values();
-        // Only `true` and `false` have no help text.
+        // List each possible value that has a help text, which leaves out only `true` and `false`.
         for (word, help) in words
             .iter()
             .filter_map(|word| Some((word, word.get_help()?)))

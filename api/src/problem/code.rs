@@ -16,7 +16,7 @@ pub struct CodeEntry {
     pub status: u16,
     /// The value of the `title` field, the same for every occurrence.
     pub title: &'static str,
-    /// The same request may succeed later.
+    /// Whether the same request may succeed later.
     pub retryable: bool,
     /// What the error means and how to fix it, for the docs.
     pub doc: &'static str,
@@ -36,7 +36,7 @@ macro_rules! catalogue {
         ];
 
         impl Code {
-            /// Its row of the catalogue.
+            /// Returns this code's row of the error catalogue.
             pub const fn entry(self) -> &'static CodeEntry {
                 match self {
                     $(Self::$code => &CodeEntry { code: Code::$code, name: $name, status: $status, title: $title, retryable: $retryable, doc: $doc },)+

@@ -20,21 +20,21 @@ use super::secrets::DevSecretsDirectory;
 const NODE_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How much of a log's end is read for its last lines.
 const LOG_TAIL_BYTES: u64 = 16 * 1024;
-/// How many lines are shown.
+/// How many lines from the end of a node's log are shown.
 const LOG_TAIL_LINES: usize = 12;
 
 /// The addresses and paths of a node.
 #[derive(Debug, Clone)]
 pub(super) struct DevNodeLayout {
-    /// Its id.
+    /// The node's ID.
     pub(super) id: u64,
-    /// Its HTTP address.
+    /// The node's HTTP address.
     pub(super) http: SocketAddr,
-    /// Its address for peers.
+    /// The address on which the node listens for other nodes.
     pub(super) peer: SocketAddr,
-    /// Its data directory.
+    /// The node's data directory.
     pub(super) data_dir: PathBuf,
-    /// The file that its log goes to.
+    /// The node's log file.
     pub(super) log: PathBuf,
 }
 
@@ -74,13 +74,14 @@ impl NodeProcess {
             .stdin(Stdio::null())
             .stdout(Stdio::from(log))
             .stderr(Stdio::from(errors))
-            // Ctrl-C at the terminal is for this process; it then stops the nodes.
+            // Use a separate process group, so that Ctrl-C at the terminal reaches only `ipamd dev`, which then stops
+            // the nodes.
             .process_group(0)
             .kill_on_drop(true);
         for (flag, path) in secrets.iter().flat_map(|secrets| secrets.serve_flags()) {
             command.arg(flag).arg(path);
         }
-        // Environment variables meant for another node must not configure these nodes.
+        // Remove inherited `IPAMD_` variables, which are meant for another node and must not configure this one.
         for (name, _) in std::env::vars_os() {
             let text = name.to_string_lossy();
             if text.starts_with("IPAMD_") && text != "IPAMD_LOG_FILTER" {
@@ -94,34 +95,35 @@ impl NodeProcess {
         })
     }
 
-    /// Starts it again with the same flags and data, and returns its new process id.
+    /// Starts the node again with the same flags and data, and returns its new process id.
     pub(super) fn restart(&mut self) -> io::Result<u32> {
         self.child = self.command.spawn()?;
         Ok(self.child.id().expect("nothing has waited for the process"))
     }
 
-    /// True until [`Self::wait_for_exit`] has returned.
+    /// Whether the node counts as running, which it does until [`Self::wait_for_exit`] has returned.
     pub(super) fn is_running(&self) -> bool {
         self.child.id().is_some()
     }
 
-    /// Its process id, while it runs.
+    /// The node's process id, or `None` once it has exited.
     pub(super) fn process_id(&self) -> Option<u32> {
         self.child.id()
     }
 
-    /// Waits for it to exit.
+    /// Waits for the node's process to exit.
     pub(super) async fn wait_for_exit(&mut self) -> io::Result<ExitStatus> {
         self.child.wait().await
     }
 
-    /// Stops it at once with two signals. All nodes stop, so there is no point in transferring leadership.
+    /// Sends the node two signals, which make it stop at once. All nodes stop together, so there is no point in
+    /// transferring leadership.
     pub(super) fn signal_immediate_stop(&self) {
         let id = self.child.id().and_then(|id| i32::try_from(id).ok());
         let Some(pid) = id.and_then(Pid::from_raw) else {
             return;
         };
-        // Two identical signals may be merged into one.
+        // Send two different signals, because the kernel may merge two identical signals into one.
         for signal in [Signal::TERM, Signal::INT] {
             if let Err(error) = rustix::process::kill_process(pid, signal) {
                 tracing::warn!(node = self.addrs.id, %error, "cannot signal a node");
@@ -129,7 +131,7 @@ impl NodeProcess {
         }
     }
 
-    /// Waits for it to exit after the signals, and kills it after a timeout.
+    /// Waits for the node to exit after it was signalled, and kills it after a timeout.
     pub(super) async fn wait_or_kill(mut self) -> io::Result<()> {
         if tokio::time::timeout(NODE_EXIT_TIMEOUT, self.child.wait())
             .await
@@ -140,7 +142,7 @@ impl NodeProcess {
         Ok(())
     }
 
-    /// The last lines of its log.
+    /// The last lines of the node's log.
     pub(super) fn log_tail(&self) -> String {
         match log_tail(&self.addrs.log) {
             Ok(lines) => lines,

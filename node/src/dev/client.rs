@@ -36,7 +36,7 @@ pub enum DemoError {
     Token(#[from] io::Error),
 }
 
-/// A client with the cluster's CA and admin token, if it is secured.
+/// An HTTP client for the development cluster. With `--secure`, it uses the cluster's CA and admin token.
 pub(super) struct DevClient {
     pub(super) fetcher: HttpFetcher,
     pub(super) secrets: Option<DevSecretsDirectory>,

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::client::{DemoError, DevClient, json_to_text, post_json};
 
-/// The tenant's name. It sorts before `demo`, so the console opens here.
+/// The example company's tenant name. It sorts before `demo`, so the web console opens this tenant first.
 pub(super) const COMPANY_TENANT: &str = "acme-corp";
 
 /// Creates the tenant from `company.json`. An existing tenant is left as the user changed it.
@@ -58,7 +58,8 @@ pub(super) async fn seed_company_tenant(
     Ok(())
 }
 
-/// Claims for about `percent` of the `count` consecutive blocks from `first`, the same on every run.
+/// Generates claims for about `percent` percent of the series' `count` consecutive blocks, starting at `first`. Every
+/// run chooses the same blocks.
 fn generate_demo_claim_series(series: &Value) -> Vec<Value> {
     let first: Prefix = json_to_text(&series["first"])
         .parse()

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::client::{DemoError, DevClient, post_json};
 
-/// The tenant.
+/// The name of the tenant that the examples of access roles use.
 const DEMO_TENANT: &str = "demo";
 
 /// Creates the tenant, its pools and a few claims, unless they exist.

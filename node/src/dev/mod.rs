@@ -68,7 +68,7 @@ fn validate_issuer(text: &str) -> Result<String, InvalidIssuer> {
 /// Why `ipamd dev` failed.
 #[derive(Debug, thiserror::Error)]
 pub enum DevError {
-    /// A development cluster listens only on loopback.
+    /// `--listen` is not a loopback address, which a development cluster requires.
     #[error("--listen is {0}, which other hosts can reach; use an address in 127.0.0.0/8 or [::1]")]
     NotLoopback(SocketAddr),
     /// The port is too high for the number of nodes.
@@ -95,7 +95,7 @@ pub enum DevError {
     /// A process cannot be started.
     #[error("cannot start node {id}")]
     Start {
-        /// The node.
+        /// The node's ID.
         id: u64,
         /// The OS error.
         source: io::Error,
@@ -103,19 +103,19 @@ pub enum DevError {
     /// A node exited before the cluster was ready.
     #[error("node {id} exited ({status}) before the cluster was ready; the end of its log:\n{log}")]
     EndedEarly {
-        /// The node.
+        /// The node's ID.
         id: u64,
-        /// Its exit code or signal.
+        /// The node's exit code or signal.
         status: String,
-        /// The last lines of its log.
+        /// The last lines of the node's log.
         log: String,
     },
     /// A node did not become ready.
     #[error("node {id} was not ready within {} s; the end of its log:\n{log}", READY_TIMEOUT.as_secs())]
     NotReady {
-        /// The node.
+        /// The node's ID.
         id: u64,
-        /// The last lines of its log.
+        /// The last lines of the node's log.
         log: String,
     },
     /// Certificates or tokens could not be created.
@@ -130,7 +130,7 @@ pub enum DevError {
     /// Every node has exited.
     #[error("every node has exited")]
     AllEnded,
-    /// Standard output, or waiting for a process, failed.
+    /// Writing to standard output, or waiting for a process, failed.
     #[error("input or output failed")]
     Io(#[from] io::Error),
 }
@@ -174,7 +174,7 @@ pub async fn dev(flags: DevFlags) -> Result<(), DevError> {
         () = interrupted.wait_for_signal() => Ok(()),
         outcome = run_dev_cluster(&mut nodes, &client, &directory, flags.data_dir.is_some()) => outcome,
     };
-    // The reader may be gone, for example the other end of a pipe after Ctrl-C.
+    // Ignore a failed write: the reader may be gone, for example the other end of a pipe after Ctrl-C.
     write_to_stdout("Stopping.\n").ok();
     for node in &nodes {
         node.signal_immediate_stop();

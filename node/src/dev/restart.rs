@@ -15,7 +15,8 @@ use super::children::NodeProcess;
 
 const TERMINAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Returns only when every node has ended and there is no terminal to ask at. `requests` receives SIGUSR1.
+/// Reports each node that exits, and restarts the stopped nodes on Enter or on SIGUSR1, which `requests` receives.
+/// Returns only when every node has exited and there is no terminal on which to offer a restart.
 pub(super) async fn restart_on_request(
     nodes: &mut [NodeProcess],
     mut requests: unix::Signal,
@@ -24,7 +25,7 @@ pub(super) async fn restart_on_request(
     let mut offers_enter = false;
     loop {
         let ended = tokio::select! {
-            // A request that follows a kill at once must find the node ended.
+            // Check for exits first, so that a restart request right after a kill finds the node already stopped.
             biased;
             ended = wait_for_any_exit(nodes) => Some(ended?),
             _ = requests.recv() => None,
@@ -62,7 +63,7 @@ pub(super) async fn restart_on_request(
     }
 }
 
-/// The index and the status of the next node that ends.
+/// Waits for the next node to exit, and returns its index and exit status.
 async fn wait_for_any_exit(nodes: &mut [NodeProcess]) -> io::Result<(usize, ExitStatus)> {
     let waiting = nodes.iter_mut().map(|node| {
         Box::pin(async move {
@@ -77,7 +78,8 @@ async fn wait_for_any_exit(nodes: &mut [NodeProcess]) -> io::Result<(usize, Exit
     Ok((index, status?))
 }
 
-/// The log explains only an exit that nobody asked for.
+/// Formats the message for a node that has exited. The end of its log is included only if the node was neither killed
+/// nor stopped.
 fn format_exit(node: &NodeProcess, status: ExitStatus) -> String {
     let id = node.addrs.id;
     if status.signal() == Some(Signal::KILL.as_raw()) {
@@ -90,14 +92,16 @@ fn format_exit(node: &NodeProcess, status: ExitStatus) -> String {
     }
 }
 
-/// Polls, because a blocked read could not be cancelled. A terminal counts only complete lines as input.
+/// Waits until the user presses Enter; a terminal counts only complete lines as input. It polls, because a blocking
+/// read could not be cancelled.
 async fn wait_for_enter() {
     while !(ioctl_fionread(io::stdin()).is_ok_and(|bytes| bytes > 0) && discard_terminal_input()) {
         tokio::time::sleep(TERMINAL_POLL_INTERVAL).await;
     }
 }
 
-/// Returns false unless this is the foreground job of a terminal. The kernel stops a background job that takes input.
+/// Discards pending terminal input, and returns whether it could. Returns false unless this process is a terminal's
+/// foreground job, because the kernel stops a background job that takes input.
 fn discard_terminal_input() -> bool {
     tcgetpgrp(io::stdin()) == Ok(getpgrp()) && tcflush(io::stdin(), QueueSelector::IFlush).is_ok()
 }

@@ -9,13 +9,13 @@ use raft_store::env::{Env, RealEnv};
 
 use crate::tls::ca::{CaError, Make, make};
 
-/// The directory that holds them.
+/// The directory with the development cluster's certificates and tokens.
 #[derive(Debug, Clone)]
 pub(super) struct DevSecretsDirectory {
     folder: PathBuf,
 }
 
-/// Why they could not be created.
+/// Why the development cluster's certificates or tokens could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretsError {
     /// A certificate could not be created.

@@ -15,7 +15,8 @@ const ALLOCATIONS_METRIC: &str = "ipam_allocations_total";
 const RELEASES_METRIC: &str = "ipam_releases_total";
 const ALLOCATION_LATENCY_METRIC: &str = "ipam_allocation_latency_seconds";
 
-/// Counters of claims and releases. The first [`POOLS_WITH_OWN_SERIES_MAX`] pools that are met have their own.
+/// Counters of claims and releases. The first [`POOLS_WITH_OWN_SERIES_MAX`] pools that this node counts get their own
+/// series.
 #[derive(Debug)]
 pub(crate) struct AllocationMetrics {
     counters: RwLock<CountersByPool>,
@@ -25,7 +26,7 @@ pub(crate) struct AllocationMetrics {
 
 #[derive(Debug, Default)]
 struct CountersByPool {
-    /// By tenant, then pool: looked up by reference, without a key being built.
+    /// The counters by tenant, then by pool. The maps are nested so that a lookup need not build a key.
     pools: HashMap<Name, HashMap<Name, Arc<PoolCounters>>>,
     count: usize,
 }
@@ -40,7 +41,7 @@ struct PoolCounters {
 }
 
 impl AllocationMetrics {
-    /// To be made after the recorder is installed.
+    /// Creates the metrics. Call this only after the recorder is installed.
     pub(crate) fn new() -> Self {
         Self {
             counters: RwLock::default(),
@@ -49,7 +50,7 @@ impl AllocationMetrics {
         }
     }
 
-    /// A claim got a block.
+    /// Counts a claim that got a block, and records its latency.
     pub(crate) fn record_allocation(
         &self,
         tenant: &Name,
@@ -63,22 +64,22 @@ impl AllocationMetrics {
         self.latency.record(latency.as_secs_f64());
     }
 
-    /// A claim gave its block back.
+    /// Counts the release of one claim.
     pub(crate) fn count_release(&self, tenant: &Name, pool: &Name, family: Family) {
         self.get_or_create_counters(tenant, pool, family)
             .released
             .increment(1);
     }
 
-    /// Claims of a pool gave their blocks back in one command.
+    /// Counts the blocks of one pool that a single command released.
     pub(crate) fn count_bulk_release(&self, tally: &PoolTally) {
         self.get_or_create_counters(&tally.tenant, &tally.pool, tally.family)
             .released
             .increment(tally.released);
     }
 
-    /// Counts a refused claim by error code. `family` is `None` if the pool does not exist, since arbitrary names must not create
-    /// series.
+    /// Counts a refused claim by error code. `family` returns `None` if the pool does not exist. The refusal then
+    /// counts under `other`, since arbitrary pool names must not create series.
     pub(crate) fn record_refusal(
         &self,
         pool: Option<&(Name, Name)>,
@@ -111,7 +112,7 @@ impl AllocationMetrics {
         }
     }
 
-    /// An operation inside a batch was refused with 409 or 412.
+    /// Counts an operation inside a batch that was refused with 409 or 412.
     pub(crate) fn count_conflict(&self) {
         self.conflicts.increment(1);
     }
@@ -170,7 +171,7 @@ impl PoolCounters {
     }
 }
 
-/// The family as a label.
+/// The value of the metric label `family` for an address family.
 pub(super) const fn family_label(family: Family) -> &'static str {
     match family {
         Family::IPv4 => "IPv4",

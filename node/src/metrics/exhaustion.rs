@@ -26,9 +26,11 @@ const POOL_PAGES_PER_CHECK: usize = 16;
 #[derive(Debug, Default)]
 pub(crate) struct PoolExhaustionMonitor {
     cursor: PoolScanCursor,
-    /// How many thresholds each pool is above, where it is above any.
+    /// How many fullness thresholds each pool had reached in the last complete pass, by tenant and pool name. Pools
+    /// below all thresholds are omitted.
     levels: HashMap<(Name, Name), u8>,
-    /// Pools of the round in progress that are above a threshold.
+    /// How many fullness thresholds each pool has reached in the current pass over the pools. Replaces `levels` when
+    /// the pass ends.
     round_levels: HashMap<(Name, Name), u8>,
     first_round_done: bool,
 }
@@ -47,7 +49,7 @@ impl PoolExhaustionMonitor {
                 self.forget_unseen_pools();
                 return;
             }
-            // Requests share this thread.
+            // Yield between two pages, because requests share this thread.
             tokio::task::yield_now().await;
         }
     }
@@ -64,14 +66,15 @@ impl PoolExhaustionMonitor {
         level > before && self.first_round_done
     }
 
-    /// A pool that was not seen again has emptied or was deleted.
+    /// Ends a pass over the pools. Forgets the pools that the pass did not find above a threshold, because they have
+    /// emptied or were deleted.
     fn forget_unseen_pools(&mut self) {
         self.levels = std::mem::take(&mut self.round_levels);
         self.first_round_done = true;
     }
 }
 
-/// How many of 0.8, 0.9 and 0.95 are reached.
+/// Returns how many of the thresholds 0.8, 0.9 and 0.95 a fullness reaches. The fullness is in ten-thousandths.
 fn exhaustion_thresholds_reached(fullness_e4: u32) -> u8 {
     match fullness_e4 {
         9_500.. => 3,

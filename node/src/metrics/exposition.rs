@@ -2,14 +2,14 @@
 
 use std::fmt::Write;
 
-/// Text under construction. All samples of one metric follow its header.
+/// Builds text in the Prometheus format. All samples of a metric must directly follow its header.
 #[derive(Debug, Default)]
 pub(super) struct PrometheusTextWriter {
     text: String,
 }
 
 impl PrometheusTextWriter {
-    /// Continues after existing text.
+    /// Creates a writer that appends to `text`.
     pub(super) fn appending_to(text: String) -> Self {
         Self { text }
     }
@@ -19,7 +19,7 @@ impl PrometheusTextWriter {
         self.write(format_args!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
     }
 
-    /// One sample of the metric begun last.
+    /// Writes one sample of the metric that was begun last.
     pub(super) fn write_sample(&mut self, name: &str, labels: &[(&str, &str)], value: f64) {
         self.text.push_str(name);
         let mut open = '{';

@@ -8,7 +8,8 @@ const OLDEST_EVENT_TIME_METRIC: &str = "ipam_history_oldest_event_timestamp_seco
 const HISTORY_SHORTFALL_METRIC: &str = "ipam_history_shortfall_seconds";
 const STATE_TIME_AHEAD_METRIC: &str = "ipam_time_ahead_seconds";
 
-/// Sets the gauges. `ahead_ms` is unknown without a majority.
+/// Sets the history's gauges. `ahead_ms` is how far the cluster's time is ahead of the hosts' clocks, or `None` without
+/// contact with a majority.
 pub(crate) fn set_history_gauges(reach: &Reach, ahead_ms: Option<u64>) {
     let seconds = |ms| Duration::from_millis(ms).as_secs_f64();
     metrics::gauge!(OLDEST_EVENT_TIME_METRIC).set(seconds(reach.since_ms));

@@ -13,7 +13,7 @@ const REQUEST_DURATION_METRIC: &str = "ipam_http_request_seconds";
 const CONFLICTS_METRIC: &str = "ipam_conflicts_total";
 const ANONYMOUS_REQUESTS_METRIC: &str = "ipam_anonymous_requests_total";
 
-/// The statuses that have handles of their own; any other is counted as `other`.
+/// The HTTP statuses that have their own series. Any other status is counted as `other`.
 const LABELED_STATUS_CODES: [u16; 20] = [
     200, 201, 400, 401, 403, 404, 405, 408, 409, 410, 412, 413, 415, 422, 424, 429, 500, 503, 504,
     507,
@@ -30,7 +30,7 @@ pub(crate) struct RouteMetrics {
 }
 
 impl RouteMetrics {
-    /// The counters of one route; to be made once, after the recorder is installed.
+    /// Creates the metrics of one route. Call this once per route, after the recorder is installed.
     pub(crate) fn new(method: &'static str, route: &'static str) -> Self {
         Self {
             method,
@@ -41,7 +41,7 @@ impl RouteMetrics {
         }
     }
 
-    /// A request was answered.
+    /// Counts a response by its status, and records the request's duration.
     pub(crate) fn record_response(&self, status: u16, duration: Duration) {
         let index = LABELED_STATUS_CODES
             .iter()

@@ -1,5 +1,5 @@
-//! Counters of expired leases, reclaimed blocks and returned blocks. Each is counted on the node that handled the request, or on
-//! the leader.
+//! Counters of expired claim leases, reclaimed blocks and returned blocks. Each is counted on the node that handled the
+//! request, or on the leader.
 
 use allocator::answer::Swept;
 
@@ -7,12 +7,12 @@ const EXPIRATIONS_METRIC: &str = "ipam_expirations_total";
 const RECLAIMS_METRIC: &str = "ipam_reclaims_total";
 const REACQUIRED_BLOCKS_METRIC: &str = "ipam_returns_total";
 
-/// A holder got back the block that it had.
+/// Counts a released block that returned to its last holder.
 pub(crate) fn count_reacquired_block() {
     metrics::counter!(REACQUIRED_BLOCKS_METRIC).increment(1);
 }
 
-/// Retained blocks were freed.
+/// Counts released blocks that became free.
 pub(crate) fn count_reclaimed_blocks(count: u32) {
     metrics::counter!(RECLAIMS_METRIC).increment(u64::from(count));
 }

@@ -72,7 +72,7 @@ pub(crate) fn set_response_budget_gauges(limit_bytes: usize, held_bytes: usize, 
     gauge!(RESPONSE_MEMORY_LIMIT_METRIC).set(limit_bytes as f64);
     gauge!(RESPONSE_MEMORY_METRIC).set(held_bytes as f64);
     gauge!(RESPONSES_WAITING_METRIC).set(waiting as f64);
-    // The series exists before the first refusal, so that a rate shows it.
+    // Create the series before the first refusal, so that Prometheus' `rate` shows that refusal.
     counter!(RESPONSES_REFUSED_METRIC).increment(0);
 }
 
@@ -80,7 +80,7 @@ pub(crate) fn count_refused_response() {
     counter!(RESPONSES_REFUSED_METRIC).increment(1);
 }
 
-/// The values of one moment.
+/// The values of the memory gauges at one moment.
 pub(crate) struct MemoryGauges {
     pub(crate) limit_bytes: u64,
     pub(crate) resident_bytes: u64,

@@ -31,35 +31,37 @@ pub(crate) use scrape::render_all_metrics;
 #[cfg(test)]
 pub(crate) use scrape::scrape_metric_headers;
 
-/// Upper bounds of durations, in seconds: 1 ms to 10 s, finer at the bottom, and three below for
-/// what never leaves the machine.
+/// The upper bounds of the buckets for durations, in seconds. They are finer for short durations, and the three up to 1
+/// ms are for work that needs no network.
 const DURATION_BUCKETS_SECONDS: &[f64] = &[
     0.000_25, 0.000_5, 0.001, 0.001_5, 0.002, 0.003, 0.004, 0.005, 0.007_5, 0.01, 0.015, 0.02,
     0.03, 0.05, 0.075, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0,
 ];
-/// Upper bounds of the time at the state's lock, in seconds.
+/// The upper bounds of the buckets for the time spent holding or waiting for the state's lock, in seconds.
 const LOCK_TIME_BUCKETS_SECONDS: &[f64] = &[
     0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002, 0.005, 0.01, 0.05,
 ];
-/// Upper bounds of commands in an entry.
+/// The upper bounds of the buckets for the number of commands in a Raft log entry.
 const COMMANDS_PER_ENTRY_BUCKETS: &[f64] = &[
     1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1_024.0,
 ];
 
-/// How often samples are folded into their histograms, which bounds what waits unfolded.
+/// How often recorded samples are added to their histograms' buckets. This limits how many raw samples are kept in
+/// memory.
 const HISTOGRAM_UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The process has another recorder of metrics already, or the buckets are wrong.
+/// Why the metrics recorder cannot be installed: the process already has another recorder, or the histogram buckets are
+/// invalid.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("the metrics recorder cannot be installed: {reason}")]
 pub struct MetricsError {
     reason: String,
 }
 
-/// The recorder of this process; the first call installs it.
+/// Returns the process's Prometheus recorder, which the first call installs.
 ///
 /// # Errors
-/// [`MetricsError`] when something else installed another one before.
+/// [`MetricsError`] if another recorder was installed before.
 pub(crate) fn get_or_install_recorder() -> Result<&'static PrometheusHandle, MetricsError> {
     static PROMETHEUS_RECORDER: OnceLock<Result<PrometheusHandle, MetricsError>> = OnceLock::new();
     PROMETHEUS_RECORDER
@@ -110,8 +112,8 @@ pub(crate) fn describe_metrics() {
     tls::describe_metrics();
 }
 
-/// Folds samples for as long as it is polled; without it a histogram keeps every sample until the
-/// next scrape.
+/// Periodically adds the recorded samples to their histograms' buckets, and never returns. Without this loop, a
+/// histogram keeps every sample until the next scrape.
 pub(crate) async fn histogram_upkeep_loop(handle: &PrometheusHandle) {
     let mut ticks = tokio::time::interval(HISTOGRAM_UPKEEP_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

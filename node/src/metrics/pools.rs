@@ -9,10 +9,10 @@ use raft_store::AppliedState;
 /// The number of pools that are read under the lock at once, which takes about a hundred microseconds.
 const POOLS_PER_LOCK: usize = 128;
 
-/// The position of a scan; `None` at the start of a round.
+/// The position of a scan over all pools. `None` before the first page and after the last.
 pub(super) type PoolScanCursor = Option<TenantKey<Name>>;
 
-/// The next pools, advancing the cursor. The page may be empty although the round continues.
+/// Reads the next page of pools, and advances the cursor. The page may be empty although the scan has more pools.
 pub(super) fn next_pool_page(applied: &AppliedState, cursor: &mut PoolScanCursor) -> Vec<PoolLoad> {
     let page = applied.read(|state| state.pool_loads(cursor.as_ref(), POOLS_PER_LOCK));
     *cursor = page.next;

@@ -13,7 +13,7 @@ use super::exposition::PrometheusTextWriter;
 use super::pools::{count_to_gauge_value, for_each_pool};
 use crate::logging::DroppedLines;
 
-/// The gauges of one pool, or of all that have none of their own.
+/// The gauges of one pool, or the combined gauges of all pools that have no series of their own.
 #[derive(Debug)]
 struct PoolGauges {
     tenant: Name,
@@ -26,13 +26,13 @@ struct PoolGauges {
     largest_free_prefix_length: Option<u8>,
     fragmentation: f64,
     utilization: f64,
-    /// Of several pools, the highest.
+    /// The pool's fullness, or the highest fullness among combined pools. `None` if claims cannot exhaust the pool.
     fullness: Option<f64>,
-    /// `None` for the sum of several.
+    /// Whether the pool is draining. `None` for combined pools.
     draining: Option<bool>,
 }
 
-/// One metric of the table below: its name, help text and value.
+/// The definition of a pool gauge: its name, its help text and the function that returns its value.
 type PoolGaugeDefinition = (&'static str, &'static str, fn(&PoolGauges) -> Option<f64>);
 
 const POOL_GAUGE_DEFINITIONS: &[PoolGaugeDefinition] = &[
@@ -83,7 +83,7 @@ const POOL_GAUGE_DEFINITIONS: &[PoolGaugeDefinition] = &[
     ),
 ];
 
-/// Renders everything.
+/// Renders the text of `/metrics`. `watches` is the number of open watches, and the lag of the slowest in revisions.
 pub(crate) fn render_all_metrics(
     recorded: &PrometheusHandle,
     applied: &AppliedState,
@@ -164,7 +164,7 @@ fn read_pool_gauges(applied: &AppliedState) -> Vec<PoolGauges> {
     gathered.finish()
 }
 
-/// Gauges while a walk over the pools is in progress.
+/// Collects the pools' gauges during a scan over all pools.
 #[derive(Debug)]
 struct PoolGaugeCollector {
     labeled_pools: Vec<PoolGauges>,
@@ -181,9 +181,10 @@ impl PoolGaugeCollector {
         }
     }
 
-    /// `named_max` pools have gauges of their own.
+    /// Adds a pool. The first `named_max` pools get their own gauges, and the rest are summed by address family.
     fn add(&mut self, pool: &PoolLoad, named_max: usize) {
-        // A pool that is named like the sum of the others is added to it, since duplicate series are invalid.
+        // Add the pool `other` of the tenant `other` to the sum of the remaining pools. It would have the same labels
+        // as that sum, and duplicate series are invalid.
         let is_other = [&pool.tenant, &pool.name]
             .iter()
             .all(|name| name.as_str() == OTHER_POOLS_LABEL);
@@ -274,7 +275,8 @@ impl OtherPoolsTotals {
         self.sum.available_blocks = add(self.sum.available_blocks, one.available_blocks);
         self.sum.allocated_blocks += one.allocated_blocks;
         self.sum.released_blocks += one.released_blocks;
-        // A sum would hide one full pool among many. As in the alerts, draining pools and single blocks are meant to be full.
+        // Keep the highest fullness, since a sum would hide one full pool among many. Like the alerts, skip draining
+        // pools and pools of a single block, which are meant to be full.
         let is_single_block = load.blocks.is_some_and(|it| it.total == Count::new(1));
         if !load.is_draining && !is_single_block && one.fullness > self.sum.fullness {
             self.sum.fullness = one.fullness;
@@ -297,7 +299,7 @@ impl OtherPoolsTotals {
             count_to_gauge_value(capacity.total) - count_to_gauge_value(capacity.reserved);
     }
 
-    /// `None` if every pool has gauges of its own.
+    /// Returns the combined gauges of the summed pools, or `None` if no pool was added.
     fn gauges(self) -> Option<PoolGauges> {
         if self.pools == 0 {
             return None;

@@ -7,7 +7,7 @@ const TLS_RELOAD_FAILED_METRIC: &str = "ipam_certificate_reload_failed";
 const PLAINTEXT_CONNECTIONS_METRIC: &str = "ipam_plain_connections_total";
 const FAILED_HANDSHAKES_METRIC: &str = "ipam_tls_handshakes_failed_total";
 
-/// The certificate of a port ends at this Unix time.
+/// Sets the gauge for when a port's certificate expires. `at` is a Unix time in seconds.
 #[expect(
     clippy::cast_precision_loss,
     reason = "a metric; times stay far below 2^52"
@@ -16,7 +16,7 @@ pub(crate) fn set_certificate_expiry_gauge(port: &'static str, at: i64) {
     gauge!(CERTIFICATE_EXPIRY_METRIC, "port" => port).set(at as f64);
 }
 
-/// Whether the files of a port were refused when they were last read.
+/// Sets the gauge for whether a port's certificate files were rejected when they were last read.
 pub(crate) fn set_reload_failed_gauge(port: &'static str, failed: bool) {
     gauge!(TLS_RELOAD_FAILED_METRIC, "port" => port).set(u8::from(failed));
 }
@@ -26,7 +26,7 @@ pub(crate) fn count_plaintext_connection(port: &'static str) {
     counter!(PLAINTEXT_CONNECTIONS_METRIC, "port" => port).increment(1);
 }
 
-/// A handshake failed.
+/// Counts a failed TLS handshake on a port.
 pub(crate) fn count_failed_handshake(port: &'static str) {
     counter!(FAILED_HANDSHAKES_METRIC, "port" => port).increment(1);
 }

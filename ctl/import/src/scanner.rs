@@ -11,7 +11,7 @@ use crate::text::address::{
     AddressItem, AddressSpan, announces_move, follows_placeholder, length_in_generated_name,
 };
 
-/// An item, and its bytes in a line.
+/// An address, range or network, with its byte offsets in a line.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AddressToken {
     pub(crate) item: AddressItem,
@@ -19,16 +19,16 @@ pub(crate) struct AddressToken {
     pub(crate) end: usize,
 }
 
-/// An item, and its line in a file.
+/// An address, range or network, with its line in a file.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AddressOccurrence {
     pub(crate) item: AddressItem,
     pub(crate) line: u64,
-    /// It follows `#` or `//`, or is inside `/* */`.
+    /// Whether the item is in a comment: after `#` or `//`, or inside `/* */`.
     pub(crate) is_comment: bool,
 }
 
-/// The items of one file or sheet.
+/// The addresses, ranges and networks that the scanner has found in one file or sheet.
 #[derive(Debug)]
 pub(crate) struct ScannedAddresses {
     pub(crate) file: Arc<str>,
@@ -89,7 +89,7 @@ pub(crate) fn numbered_lines(text: &str) -> impl Iterator<Item = (u64, &str)> {
     (1..).zip(text.lines().flat_map(|line| line.split('\r')))
 }
 
-/// The items of a line, in order.
+/// Finds the addresses, ranges and networks in a line, from left to right.
 pub(crate) fn scan_address_tokens(line: &str) -> Vec<AddressToken> {
     if let Some(span) = scan_generated_range(line) {
         let (item, start, end) = (AddressItem::Range(span, None), 0, line.len());
@@ -142,7 +142,7 @@ fn scan_generated_range(line: &str) -> Option<AddressSpan> {
     (first <= last).then_some(AddressSpan { first, last })
 }
 
-/// The address that starts at a byte, and its end.
+/// Parses the address that starts at byte `start`. Returns the address and the offset after it.
 fn scan_address(line: &str, start: usize) -> Option<(Address, usize)> {
     let (before, rest) = line.as_bytes().split_at(start);
     let is_part = |byte: &u8| byte.is_ascii_hexdigit() || matches!(byte, b':' | b'.');
@@ -163,7 +163,8 @@ fn scan_address(line: &str, start: usize) -> Option<(Address, usize)> {
         .strip_suffix(':')
         .filter(|run| !run.ends_with(':'))
         .unwrap_or(run);
-    // Groups of one or two digits are a hardware address or a DHCP identifier.
+    // Require `::` or a group of more than two digits for an IPv6 address. Groups of only one or two digits are a
+    // hardware address or a DHCP identifier.
     let is_ipv6 = !is_in_word
         && !before.ends_with(b"::")
         && run.contains(|one: char| one.is_ascii_digit())
@@ -184,14 +185,15 @@ fn scan_address(line: &str, start: usize) -> Option<(Address, usize)> {
         }
         (*octet, end) = scan_number(line, end)?;
     }
-    // An OID or a reverse DNS name goes on.
+    // Four numbers are not an address if a fifth number or `.in-addr` follows, as in an OID or a reverse DNS name.
     let rest = &line[end..];
     let goes_on =
         matches!(rest.as_bytes(), [b'.', b'0'..=b'9', ..]) || rest.starts_with(".in-addr");
     (!goes_on).then_some((octets.into(), end))
 }
 
-/// The prefix length, netmask or wildcard mask that follows an address.
+/// Parses the prefix length, netmask or wildcard mask that follows an address. Returns the prefix length and the offset
+/// after it.
 fn scan_prefix_length(line: &str, at: usize) -> Option<(u8, usize)> {
     let at = skip_separator(line, at, &["/", "\\/", " /", " netmask ", " mask ", " "])?;
     let at = skip_spaces(line, at);
@@ -206,7 +208,8 @@ fn scan_prefix_length(line: &str, at: usize) -> Option<(u8, usize)> {
     is_mask.then_some((u8::try_from(bits.count_ones()).ok()?, end))
 }
 
-/// The last address of `A-B`, `10.0.0.5-9` or `10.0.0.[5:9]`.
+/// Parses the last address of a range such as `A-B`, `10.0.0.5-9` or `10.0.0.[5:9]`. Returns the address and the offset
+/// after it.
 fn scan_range_end(line: &str, at: usize, first: Address) -> Option<(Address, usize)> {
     let is_bracket = line[..at]
         .trim_end_matches(|one: char| one.is_ascii_digit())
@@ -223,7 +226,7 @@ fn scan_range_end(line: &str, at: usize, first: Address) -> Option<(Address, usi
             return None;
         };
         let [a, b, c, _] = first.octets();
-        // `10.0.0.5 - 20 ports` is not a range.
+        // Accept a last octet only without spaces around the separator, because `10.0.0.5 - 20 ports` is not a range.
         let is_range =
             !line[at..next].contains(' ') && !line[end..].starts_with(char::is_alphanumeric);
         is_range.then_some(([a, b, c, octet].into(), end))

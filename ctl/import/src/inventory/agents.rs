@@ -8,10 +8,11 @@ use ipam_types::name::Name;
 
 use super::claims::Inventory;
 
-/// Most names in a message.
+/// Maximum number of names that a message lists.
 const NAMES_SHOWN_MAX: usize = 10;
 
-/// Why the pools that may have pods stay closed. Any host may have started its first pod in one of them after the backup.
+/// Returns why the pools that may have pods must stay closed: some hosts or controllers have not reported, or report
+/// conflicts. Any host may have started its first pod in such a pool after the backup.
 pub(crate) fn reason_to_wait_for_hosts(
     inventory: &Inventory,
     state: &TenantRecovery,
@@ -46,7 +47,8 @@ pub fn pools_of_pods(inventory: &Inventory) -> BTreeSet<String> {
         .collect()
 }
 
-/// The pools of Nodes and Services, each with a controller that a claim, the pool or an ancestor names.
+/// Yields the pools of Kubernetes Nodes and Services as pairs of pool and controller. The controller is named by a
+/// claim in the pool, by the pool itself or by an ancestor.
 fn pools_of_clusters(inventory: &Inventory) -> impl Iterator<Item = (&str, &str)> {
     let claims = inventory.claims.values();
     let claims = claims.filter_map(|held| Some((held.pool.as_str(), held.cluster.as_deref()?)));
@@ -62,7 +64,8 @@ fn pools_of_clusters(inventory: &Inventory) -> impl Iterator<Item = (&str, &str)
     }))
 }
 
-/// The pools that list controllers or lie in one that does. Unlike those of pods, they often have other clients, too.
+/// The pools that list controllers, or whose ancestor does. Unlike the pools of pods, these pools often have other
+/// clients too.
 pub fn pools_of_services(inventory: &Inventory) -> BTreeSet<String> {
     let is_listed = |name: &&String| {
         inventory
@@ -130,7 +133,7 @@ pub fn reported_pools(
         .collect()
 }
 
-/// The first names, and the number of the others.
+/// Joins the first few names for a message, and counts the rest, as in "a, b and 3 more".
 pub fn format_name_list(names: &BTreeSet<String>) -> String {
     let first: Vec<&str> = names
         .iter()

@@ -15,21 +15,21 @@ use super::claims::Inventory;
 /// Why a block is not free.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BlockUse {
-    /// A claim or a child pool of the tenant has it.
+    /// A claim or a child pool of this tenant holds the block.
     Own,
-    /// Another tenant has it.
+    /// Another tenant holds the block.
     Foreign,
-    /// It is in its grace period, or retained.
+    /// This tenant has released the block, which is in its grace period or retained.
     Released,
-    /// The same, for another tenant.
+    /// Another tenant has released the block, which is in its grace period or retained.
     ForeignReleased,
-    /// It is a current or former DHCP range.
+    /// The block is part of a current or former DHCP range.
     Dhcp,
-    /// The pool reserves it for another reason.
+    /// The pool reserves the block for a reason other than DHCP, for example as its gateway.
     Reserved,
 }
 
-/// The parts of an allocation that a recovery needs. There may be millions.
+/// The parts of an allocation that a recovery needs. The rest is dropped, because there may be millions of allocations.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TakenBlock {
     pub(crate) block: Prefix,
@@ -46,21 +46,23 @@ pub(crate) struct TakenBlock {
 pub(crate) struct HeldBlock {
     pub(crate) block: Prefix,
     pub(crate) claim: Option<String>,
-    /// It is in its grace period or in a former DHCP range, so it will be free.
+    /// Whether the block is in its grace period or in a former DHCP range, and so will become free.
     pub(crate) awaits_reclaim: bool,
 }
 
-/// By pool, which is `TENANT/NAME` if it is another tenant's, and by first address.
+/// The taken blocks, by pool and first address. Another tenant's pool has the key `TENANT/NAME`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Allocations(BTreeMap<String, BTreeMap<Address, TakenBlock>>);
 
 impl Allocations {
-    /// Makes a pool's blocks known, even if it has none.
+    /// Returns a pool's blocks, and first adds an empty entry if the pool is unknown. The entry marks the pool as read,
+    /// even if it has no blocks.
     pub(crate) fn add_pool(&mut self, pool: String) -> &mut BTreeMap<Address, TakenBlock> {
         self.0.entry(pool).or_default()
     }
 
-    /// Forgets the pools that the inventory has lost, and the blocks of `top` in its parent.
+    /// Forgets the blocks of the tenant's pools that are not in `remaining`, and the blocks that `top` held in its
+    /// parent.
     pub(crate) fn remove_pool_subtree(&mut self, top: &Pool, remaining: &Inventory) {
         self.0
             .retain(|pool, _| pool.contains('/') || remaining.pools().contains_key(pool));
@@ -71,7 +73,8 @@ impl Allocations {
         }
     }
 
-    /// Why a row that must not replace another tenant's claim cannot be applied in a pool.
+    /// Returns an error message if `pool` is another tenant's and its holders could not be read. A row that must not
+    /// replace another tenant's claim cannot be applied in such a pool.
     pub(crate) fn unreadable_reason(&self, pool: &str) -> Option<String> {
         let (owner, _) = pool.split_once('/')?;
         (!self.0.contains_key(pool)).then(|| {
@@ -97,7 +100,7 @@ impl Allocations {
 }
 
 impl TakenBlock {
-    /// An allocation in a pool of `owner`, from the viewpoint of `tenant`.
+    /// Converts an allocation in a pool of the tenant `owner`. The block counts as own if `tenant` holds it.
     pub(crate) fn new(allocation: &Allocation, owner: &Name, tenant: &Name) -> Self {
         let is_own = allocation.tenant.as_ref().unwrap_or(owner) == tenant;
         let used_as = match (allocation.phase, is_own) {

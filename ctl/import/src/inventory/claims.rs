@@ -29,20 +29,21 @@ pub(crate) struct ClaimSummary {
     pub(crate) owner: Option<String>,
     pub(crate) generation: u64,
     pub(crate) phase: Phase,
-    /// The marker of its Terraform resource.
+    /// The marker annotation by which a Terraform resource recognizes the claim, if it has one.
     pub(crate) marker: Option<String>,
     pub(crate) has_lease: bool,
     pub(crate) is_reservation: bool,
-    /// It stands for a DHCP range, as before state version 6.
+    /// Whether the claim has the label that marks a DHCP range, which is how ranges were recorded before state version
+    /// 6.
     pub(crate) is_labelled_range: bool,
     pub(crate) placement: Placement,
-    /// Nobody has confirmed or changed it since the restore.
+    /// Whether the claim is as the backup had it: nobody has confirmed or changed it since the restore.
     pub(crate) is_from_backup: bool,
-    /// The host whose CNI plugin made it.
+    /// The host whose CNI plugin made the claim, if the claim is a pod's.
     pub(crate) host: Option<String>,
-    /// The Kubernetes cluster, if it is the pod CIDR of a Node or the address of a Service.
+    /// The Kubernetes cluster, if the claim is the pod CIDR of a Node or the address of a Service.
     pub(crate) cluster: Option<String>,
-    /// The normalized MAC addresses of its label `mac`.
+    /// The normalized MAC addresses in the claim's label `mac`.
     pub(crate) macs: Vec<String>,
     pub(crate) dns_name: Option<String>,
 }
@@ -52,7 +53,7 @@ pub(crate) struct ClaimSummary {
 pub struct Inventory {
     pub(crate) index: ImportPoolIndex,
     pub(crate) claims: BTreeMap<String, ClaimSummary>,
-    /// The blocks of the range claims, which are not among `claims`.
+    /// The block of each range claim (target `ScopeRange`), by the claim's name. These claims are not in `claims`.
     pub(crate) ranges: BTreeMap<String, Prefix>,
     /// The claims' names, by pool and first address.
     by_address: BTreeMap<(String, Address), String>,
@@ -102,7 +103,7 @@ impl Inventory {
             .collect()
     }
 
-    /// The pool that has the block, if a row names one of its aliases.
+    /// If `named` is an alias of a pool and that alias covers `block`, returns the pool's current name.
     pub(crate) fn resolve_alias(&self, named: &PoolRef, block: Prefix) -> Option<String> {
         if named.tenant.is_some() || self.pools().contains_key(&named.name) {
             return None;
@@ -115,7 +116,7 @@ impl Inventory {
         Some(name.clone())
     }
 
-    /// A pool and those of its ancestors that the tenant owns, upwards.
+    /// Yields a pool and then its ancestors, as far as they belong to the tenant.
     pub(crate) fn pool_and_ancestors(&self, pool: &str) -> impl Iterator<Item = &Pool> {
         std::iter::successors(self.pools().get(pool), |pool| {
             self.pools().get(&pool.parent.as_ref()?.to_string())
@@ -140,7 +141,8 @@ impl Inventory {
         self.ranges.retain(|_, block| !blocks.contains(block));
     }
 
-    /// The pool that an operator opens for a claim's sake: for a host's block, that is the parent.
+    /// Returns the parent's name if `pool` is a host's block (`nodeBlock`), and otherwise the pool's own name. That is
+    /// the pool that an operator opens for a claim in `pool`.
     pub(crate) fn parent_if_node_block(&self, pool: &str) -> String {
         let block = self
             .pools()
@@ -179,7 +181,7 @@ impl ClaimSummary {
         }
     }
 
-    /// The claim in a few words.
+    /// Describes the claim for a message, as in "web of team-a at 10.0.0.5/32".
     pub(crate) fn short_description(&self) -> String {
         let Self { name, block, .. } = self;
         match &self.owner {
@@ -205,7 +207,7 @@ pub(crate) fn terraform_marker(annotations: &Labels) -> Option<&String> {
     annotations.0.get(TERRAFORM_MARKER_ANNOTATION)
 }
 
-/// It is a block that a host has of its parent (`nodeBlock`).
+/// Whether the pool is a block that was carved from its parent for one host (`nodeBlock`).
 pub fn is_node_block_pool(pool: &Pool) -> bool {
     pool.owner.is_some() && pool.keep_empty_seconds.is_some()
 }

@@ -10,7 +10,7 @@ use crate::text::address::AddressSpan;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PoolDhcpRanges {
     pub(crate) whole: Vec<AddressSpan>,
-    /// The same, but a current range lacks its fixed hosts and gateways.
+    /// The current and former DHCP ranges, with the fixed hosts and gateways cut out of the current ranges.
     pub(crate) leasable: Vec<AddressSpan>,
 }
 
@@ -39,12 +39,12 @@ impl PoolDhcpRanges {
     }
 }
 
-/// Whether the cluster has state version 6.
+/// Whether the pool's cluster has state version 6 or later, which DHCP ranges and router claims need.
 pub(crate) fn supports_ranges_and_routers(pool: &Pool) -> bool {
     pool.status.former_addresses.is_some()
 }
 
-/// The current and former DHCP ranges of a row.
+/// The current and former DHCP ranges of a row that describes a pool.
 pub(crate) fn leased_ranges(row: &PoolCreate) -> impl Iterator<Item = Range> {
     with_former_ranges(&row.dhcp_ranges, row.former_addresses.as_deref())
 }

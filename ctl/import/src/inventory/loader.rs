@@ -62,7 +62,8 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    /// The blocks around which a fact is claimed.
+    /// Lists the blocks that are already taken in a fact's range or reservation, so that the fact can be claimed around
+    /// them.
     pub(crate) async fn held_in(&self, fact: &Fact) -> Result<Vec<HeldBlock>, CliError> {
         let Some(Addresses { space, span, .. }) = fact.claimed_around_others() else {
             return Ok(Vec::new());
@@ -76,7 +77,7 @@ impl<'a> Loader<'a> {
             {
                 continue;
             }
-            // A single address may be inside a larger block.
+            // For a single address, ask for the block that contains it, because that block may be larger.
             let (relation, addresses) = if block.is_single() {
                 ("contains", block.first().to_string())
             } else {
@@ -99,7 +100,7 @@ impl<'a> Loader<'a> {
         Ok(held)
     }
 
-    /// Reads the pools of a space, unless they are known.
+    /// Reads the pools of a space, unless they are already loaded.
     pub(crate) async fn load(&mut self, space: &Name) -> Result<&ImportPoolIndex, CliError> {
         if !self.loaded.contains(space) && !self.pools.searches_all_spaces() {
             let (client, tenant) = (&self.context.client, self.context.tenant()?);
@@ -129,7 +130,8 @@ impl<'a> Loader<'a> {
         Ok(sees_all)
     }
 
-    /// Reads the pool that `--pool` names. That of another tenant may not be readable.
+    /// Reads the pool that `--pool` names. A refused request is not an error, because the caller may lack the right to
+    /// read another tenant's pool.
     pub(crate) async fn load_forced_pool(&mut self) -> Result<(), CliError> {
         let Some(pool) = &self.import.pool else {
             return Ok(());
@@ -148,7 +150,7 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    /// Selects the space of `--pool`, or else that of `--space`.
+    /// Returns a list filter for the space of the pool in `--pool`, or else for `--space`.
     async fn space_filter(&self) -> Result<Filter, CliError> {
         let own_pool = self.import.pool.as_ref().filter(|it| it.tenant.is_none());
         let space = match own_pool.and_then(|it| Name::new(&it.name).ok()) {
@@ -180,7 +182,8 @@ impl<'a> Loader<'a> {
         Ok(claims)
     }
 
-    /// Pools were created: they are read again when they are needed.
+    /// Marks all loaded pools as outdated, so that they are read again when needed. Call this after creating or editing
+    /// pools.
     pub(crate) fn invalidate(&mut self) {
         self.loaded.clear();
     }
@@ -268,7 +271,8 @@ impl Allocations {
         Ok(all)
     }
 
-    /// Adds those of these pools that are other tenants', as far as the caller may read them.
+    /// Adds the blocks of those `named` pools that belong to other tenants. Skips the pools that the caller may not
+    /// read.
     pub(crate) async fn load_shared_pools(
         &mut self,
         client: &Client,

@@ -1,4 +1,4 @@
-//! One block of an existing or pending pool, with the settings that an import compares.
+//! A single block of an existing or pending pool, with the settings that an import compares.
 
 use std::collections::BTreeMap;
 
@@ -29,11 +29,11 @@ impl PoolFact {
         *self == Self::VlanDomain || *self == Self::vlan()
     }
 
-    /// The facts in the fields of a pool, except the gateway.
+    /// Extracts every `PoolFact` except the gateway from the JSON of a pool or of a pool request.
     pub(super) fn all_in(fields: &Value) -> BTreeMap<Self, String> {
         let labels = fields["labels"].as_object().into_iter().flatten();
         let labels = labels.map(|(key, value)| (Self::Label(key.clone()), value));
-        // A pending pool has no status.
+        // Read the effective VLAN from `status`, or from the request itself for a pending pool, which has no status.
         let effective = fields.get("status").unwrap_or(fields);
         let id = effective["vlan"]
             .as_u64()
@@ -68,13 +68,13 @@ impl std::fmt::Display for PoolFact {
     }
 }
 
-/// One block of a pool.
+/// A block of an existing or pending pool, with the pool's settings for that block.
 #[derive(Debug, Clone)]
 pub(crate) struct PoolBlock {
     pub(crate) name: String,
     /// The gateway, if the pool reserves it.
     pub(crate) gateway: Option<Address>,
-    /// The subnet that its hosts and new child pools get, if that is not simply their block.
+    /// The subnet that the pool's hosts and new child pools get. `None` if the subnet is simply their own block.
     pub(crate) subnet: Option<Prefix>,
     /// The subnet whose network and broadcast addresses the pool reserves.
     usable_only_subnet: Option<Prefix>,
@@ -107,7 +107,7 @@ impl PoolBlock {
     /// The blocks of a pool that exists.
     pub(crate) fn blocks_of_existing_pool(pool: &Pool) -> impl Iterator<Item = (Prefix, Self)> {
         let status = &pool.status;
-        // A pool of wider blocks reserves no single addresses.
+        // Only a pool that allocates single addresses reserves its gateway, network and broadcast addresses.
         let is_of_hosts = status.default_prefix_length == Some(status.family.bits());
         let facts = PoolFact::all_in(&json!(pool));
         status.allocated_cidrs.iter().map(move |block| {
@@ -139,7 +139,7 @@ impl PoolBlock {
         }
     }
 
-    /// Why the pool reserves an address, if it does.
+    /// Why the pool reserves an address. `None` if the address is not its gateway, network or broadcast address.
     pub(crate) fn reservation_reason(&self, address: Address) -> Option<SkipReason> {
         let found = self
             .reserved_addresses()

@@ -23,23 +23,26 @@ pub(crate) struct ImportPoolIndex {
     spaces: BTreeMap<Name, BTreeMap<Prefix, PoolBlock>>,
     /// The space of each pool.
     names: BTreeMap<String, Name>,
-    /// The blocks of the pool that `--pool` names, as far as they can be read.
+    /// The blocks of the pool that `--pool` names. Empty if that pool cannot be read, and `None` without the flag.
     forced_pool_blocks: Option<Vec<(Prefix, PoolBlock)>>,
-    /// Set in a recovery without `--pool` and `--space`. The index then has every pool that the tenant can use.
+    /// The pools that other tenants share with this tenant. Set only in a recovery without `--pool` and `--space`,
+    /// where the index has every pool that the tenant can use.
     other_tenants: Option<OtherTenants>,
 }
 
-/// How the pools of other tenants appear in the index, where they are named `TENANT/NAME`.
+/// Data about the pools of other tenants, which the index names `TENANT/NAME`.
 #[derive(Debug, Clone, Default)]
 struct OtherTenants {
-    /// The names that stand for their spaces. Spaces of two tenants are unrelated, even if they have the same name.
+    /// The stand-in names, such as `shared-1`, for the spaces of other tenants. Spaces of two tenants are unrelated,
+    /// even if they have the same name.
     spaces: BTreeSet<Name>,
     /// The blocks of the child pools whose parent is another tenant's, by the name of the parent.
     carved: BTreeMap<String, BTreeSet<Prefix>>,
 }
 
 impl ImportPoolIndex {
-    /// An index of all spaces of a tenant, and of the pools that other tenants share with it. Each of those names its tenant.
+    /// Builds an index of all spaces of a tenant, and of the pools that other tenants share with it. Each shared pool
+    /// must have its `tenant` set.
     pub(crate) fn of_all_spaces(tenant: &Name, pools: Vec<Pool>) -> Self {
         let (mut index, mut others) = (Self::default(), OtherTenants::default());
         let mut by_space = BTreeMap::<_, Vec<Pool>>::new();
@@ -55,7 +58,8 @@ impl ImportPoolIndex {
             by_space.entry(space).or_default().push(pool);
         }
         let mut stand_ins = (1_u64..).filter_map(|nth| Name::new(&format!("shared-{nth}")).ok());
-        // The tenant's own spaces come first, so no stand-in takes one of their names.
+        // The tenant's own spaces sort first, so no stand-in name for another tenant's space can take one of their
+        // names.
         for ((owner, space), pools) in by_space {
             let Some(owner) = owner else {
                 index.replace_space_pools(&space, pools);
@@ -91,7 +95,8 @@ impl ImportPoolIndex {
         pools.filter(|it| it.tenant.is_some())
     }
 
-    /// The innermost pool with this block in each space. It is empty unless the index has all spaces.
+    /// Returns the innermost pool that contains `block` in each space. The list is empty unless the index has all
+    /// spaces.
     pub(crate) fn fitting_pools(&self, block: Prefix) -> Vec<(&Name, &PoolBlock)> {
         let Some(others) = &self.other_tenants else {
             return Vec::new();
@@ -102,7 +107,8 @@ impl ImportPoolIndex {
             let carved = others.carved.get(&pool.name);
             carved.is_some_and(|all| enclosing_blocks(block).any(|it| all.contains(&it)))
         };
-        // A table can describe an existing pool without repeating its space.
+        // Ignore a pending pool with the name of an existing pool that fits too: a table can describe an existing pool
+        // without repeating its space.
         let is_copy = |pool: &PoolBlock| {
             pool.is_pending && (all.iter()).any(|(_, it)| !it.is_pending && it.name == pool.name)
         };
@@ -173,7 +179,8 @@ impl ImportPoolIndex {
         let blocks = self.spaces.entry(space.clone()).or_default();
         let parent = pool.parent.as_ref().map(ToString::to_string);
         for (block, new) in PoolBlock::blocks_of_existing_pool(&pool) {
-            // Any other pool with the same block is a child of this pool, and stays the innermost.
+            // Replace only this pool's own entry or its parent's. Any other pool with the same block is a child of this
+            // pool, and stays the innermost.
             if blocks
                 .get(&block)
                 .is_none_or(|old| old.name == name || parent.as_ref() == Some(&old.name))
@@ -201,7 +208,7 @@ impl ImportPoolIndex {
         self.forced_pool_blocks.is_some()
     }
 
-    /// Adds a pending pool, unless another one has the block.
+    /// Adds a pending pool, which the import will create, unless another pool has exactly this block.
     pub(crate) fn add_pending_pool(&mut self, space: &Name, block: Prefix, mut pool: PoolBlock) {
         pool.subnet = pool
             .subnet
@@ -216,7 +223,8 @@ impl ImportPoolIndex {
             .or_insert(pool);
     }
 
-    /// Adds the ranges of a row to the existing or pending pool that has the block. A pending pool also gets the row's facts.
+    /// Adds a row's DHCP ranges to the existing or pending pool that has the block. A pending pool also gets the row's
+    /// description, labels and other `PoolFact`s.
     pub(crate) fn add_pool_row(&mut self, space: &Name, block: Prefix, row: &PoolCreate) {
         if let Some(pool) = self.spaces.get_mut(space).and_then(|it| it.get_mut(&block)) {
             pool.dhcp_ranges.add_row(row);
@@ -233,7 +241,7 @@ impl ImportPoolIndex {
         }
     }
 
-    /// Notes that the files name a network.
+    /// Marks the pool with exactly this block as a network that the files name.
     pub(crate) fn mark_pool_declared(&mut self, space: &Name, block: Prefix) {
         if let Some(pool) = self.spaces.get_mut(space).and_then(|it| it.get_mut(&block)) {
             pool.is_declared = true;
@@ -249,7 +257,7 @@ impl ImportPoolIndex {
         self.names.get(name)
     }
 
-    /// The space that a request states, or that of its parent.
+    /// The space of a new pool: the space that its request states, else that of its parent, else `default`.
     pub(crate) fn space_of_new_pool(&self, pool: &PoolCreate, default: &Name) -> Name {
         let stated = pool.space.as_deref().and_then(|it| Name::new(it).ok());
         let of_parent = pool
@@ -274,7 +282,7 @@ impl ImportPoolIndex {
         block: Prefix,
     ) -> Option<(Prefix, &PoolBlock)> {
         let pools = self.spaces.get(space)?;
-        // It is usually the preceding entry.
+        // Try the preceding entry first, which is usually the containing pool.
         let before = pools.range(..=block).next_back()?;
         if before.0.contains(block) {
             return Some((*before.0, before.1));
@@ -282,7 +290,7 @@ impl ImportPoolIndex {
         enclosing_blocks(block).find_map(|block| Some((block, pools.get(&block)?)))
     }
 
-    /// The pool that a block is claimed from: that of `--pool` if it has the block, else the innermost.
+    /// The pool from which a block is claimed: the pool of `--pool` if it contains the block, else the innermost pool.
     pub(crate) fn pool_for_block(
         &self,
         space: &Name,
@@ -307,7 +315,7 @@ impl ImportPoolIndex {
         pools.flat_map(move |pools| pools.range(block..=Prefix::single(block.last())))
     }
 
-    /// Addresses that the pools of a block reserve.
+    /// The addresses that are reserved by the pools inside `block` and by the pool around it.
     pub(crate) fn reserved_addresses(
         &self,
         space: &Name,
@@ -318,7 +326,7 @@ impl ImportPoolIndex {
             .map(|(address, _)| address)
     }
 
-    /// The DHCP ranges of the pools of a span.
+    /// The DHCP ranges of the pools inside and around a span.
     pub(crate) fn dhcp_ranges(
         &self,
         space: &Name,
@@ -334,7 +342,8 @@ impl ImportPoolIndex {
         ranges.any(|range| range.overlaps(span))
     }
 
-    /// Whether a span is exactly such a range. A single address is more likely a host.
+    /// Whether a span is exactly a current or former DHCP range. A single address never counts, because it is more
+    /// likely a host.
     pub(crate) fn is_dhcp_range(&self, space: &Name, span: AddressSpan) -> bool {
         span.first != span.last
             && self
@@ -352,7 +361,8 @@ impl ImportPoolIndex {
         inside.chain(self.pool_for_block(space, block).map(|(_, pool)| pool))
     }
 
-    /// The network to suggest as a pool for a block that is in none: its /24 or /64, or less if other pools are in that.
+    /// The network to suggest as a new pool for a block that no pool contains: the block's /24 or /64, or a smaller
+    /// network if that would contain other pools.
     pub(crate) fn suggested_network(&self, space: &Name, block: Prefix) -> Prefix {
         let length = if block.first().is_ipv4() { 24 } else { 64 };
         let is_free =
@@ -377,11 +387,11 @@ impl ImportPoolIndex {
     }
 }
 
-/// The blocks of the pools of one space.
+/// Maps each block of one space's pools to the innermost pool that has it.
 fn innermost_blocks<'p>(
     pools: impl Iterator<Item = &'p Pool> + Clone,
 ) -> BTreeMap<Prefix, PoolBlock> {
-    // A child may have a whole CIDR of its parent.
+    // A child pool may take a whole CIDR of its parent. Collect those blocks, so that they map to the child.
     let mut carved = BTreeSet::new();
     for pool in pools.clone() {
         let parent = pool.parent.iter().filter(|it| it.tenant.is_none());
@@ -400,7 +410,7 @@ pub(crate) fn drop_own_tenant(pool: Option<&mut PoolRef>, tenant: &Name) {
     }
 }
 
-/// The reference to the pool that has this name in the index.
+/// Parses a pool's name in the index, `NAME` or `TENANT/NAME`, into a reference.
 pub(crate) fn pool_ref_of(name: &str) -> PoolRef {
     let (tenant, pool) = name.split_once('/').unzip();
     PoolRef {
@@ -428,7 +438,7 @@ pub(crate) fn is_host_address(address: Address, block: Prefix) -> bool {
         && pool.reservation_reason(address).is_none()
 }
 
-/// One or two blocks that cover a range, and not much more.
+/// Returns one or two blocks that cover a range without being much larger than the range.
 pub(crate) fn covering_blocks(range: AddressSpan) -> Vec<Prefix> {
     let whole = range.smallest_enclosing_block();
     if whole.family().bits() - whole.length() <= 8 {

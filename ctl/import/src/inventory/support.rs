@@ -1,4 +1,5 @@
-//! Adapts exported facts to a cluster or a role that cannot record them as they were.
+//! Adapts exported facts if the cluster's state version or the caller's access role does not allow recording them
+//! exactly.
 
 use api::fields::PoolRef;
 use api::problem::Code;
@@ -17,7 +18,8 @@ use serde_json::{Value, json};
 
 use crate::facts::{Fact, Network, StatedVlan, Subject, drop_exported_status};
 
-/// What the cluster accepts. It is asked once, by the first fact that depends on it.
+/// Caches which features of an export the cluster accepts. Each feature is probed once, for the first fact that needs
+/// it.
 pub(crate) struct ExportSupport<'a> {
     client: &'a Client,
     tenant: &'a Name,

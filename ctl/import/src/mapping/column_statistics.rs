@@ -17,7 +17,7 @@ const COLUMN_SAMPLE_CELLS: usize = 2_000;
 /// Counts of a column's cells.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ColumnStatistics {
-    /// Cells that were looked at, none of them empty.
+    /// The number of sampled cells. Empty cells are not sampled.
     pub(crate) cells: usize,
     pub(crate) has_gaps: bool,
     pub(crate) distinct: usize,
@@ -27,39 +27,40 @@ pub(crate) struct ColumnStatistics {
     pub(crate) addresses: usize,
     pub(crate) private: usize,
     pub(crate) bare_hosts: usize,
-    /// The bits that are set in any of the bare hosts.
+    /// The bitwise OR of all addresses that are written without a prefix length.
     bare_host_bits: u128,
-    /// The prefix lengths of hosts, except those that may be the second address of a pair.
+    /// The prefix lengths written after host addresses. Leaves out `10.0.0.20/21` and the like, which may mean the pair
+    /// .20 and .21.
     pub(crate) host_lengths: BTreeSet<u8>,
-    /// Hosts with a subnet that is more than themselves.
+    /// Cells with a host and a prefix length that is shorter than a single address, such as `10.0.0.5/24`.
     pub(crate) masked_hosts: usize,
-    /// Networks of more than two addresses.
+    /// Cells with a network of more than two addresses.
     pub(crate) networks: usize,
     pub(crate) ranges: usize,
-    /// Only the last octets of ranges.
+    /// Cells that have only last octets, such as `10-20` or `.5`.
     pub(crate) octet_ranges: usize,
-    /// Last octets that begin with a dot.
+    /// Cells with last octets that begin with a dot, such as `.5`.
     pub(crate) dotted_octets: usize,
     pub(crate) masks: usize,
     pub(crate) lengths: usize,
     pub(crate) numbers: usize,
-    /// Numbers that may count hosts.
+    /// Cells with a whole number up to 65535, which may be a count of hosts.
     pub(crate) small_numbers: usize,
     /// Cells with letters.
     words: usize,
     pub(crate) macs: usize,
-    /// Twelve hexadecimal digits, which may also be an ID.
+    /// Cells with exactly twelve hexadecimal digits: a MAC address without separators, or an ID.
     bare_macs: usize,
     pub(crate) domain_names: usize,
     pub(crate) states: usize,
-    /// Different cells that do not call an address free.
+    /// The number of distinct cells, without status words such as `free`.
     pub(crate) distinct_not_free: usize,
     /// Cells that say yes or no.
     pub(crate) answers: usize,
 }
 
 impl ColumnStatistics {
-    /// The tables have the same headings.
+    /// Returns the statistics of each column, over several tables that must have the same headings.
     pub(crate) fn sample_columns(grids: &[&ImportTable]) -> Vec<Self> {
         let width = grids[0].headings.len();
         let mut all: Vec<Self> = (0..width).map(|_| Self::default()).collect();
@@ -73,7 +74,7 @@ impl ColumnStatistics {
                 && width > 1
                 && !only.contains(|one: char| one.is_ascii_digit())
             {
-                // A section title says nothing about the column that it is in.
+                // Skip a section title, which says nothing about the column that it is in.
                 continue;
             }
             for (index, content) in all.iter_mut().enumerate() {
@@ -159,7 +160,7 @@ impl ColumnStatistics {
         count * 2 > self.cells
     }
 
-    /// Whether `count` cells are the majority, or one of two cells of which the other is no address.
+    /// Whether `count` is the majority of the cells. One of only two cells is enough if the column has no addresses.
     pub(crate) fn is_mostly(&self, count: usize) -> bool {
         self.is_majority(count) || (count, self.cells, self.addresses) == (1, 2, 0)
     }
@@ -168,7 +169,8 @@ impl ColumnStatistics {
         self.networks > 0 && self.bare_hosts + self.masked_hosts + self.ranges == 0
     }
 
-    /// Whether its bare addresses stand among networks, and could all begin one: a /24, or a /29 if they are rare.
+    /// Whether the column's addresses without a length are probably networks too: the column has other networks, and
+    /// each such address could start a /24, or a /29 if such addresses are rare.
     pub(crate) fn has_networks_without_length(&self) -> bool {
         let zeros = if self.networks > self.bare_hosts * 2 {
             3
@@ -183,12 +185,12 @@ impl ColumnStatistics {
         self.words > 0 && (self.macs + self.bare_macs) * 10 >= self.cells * 9
     }
 
-    /// Whether it has words, and is not mainly one of addresses or states.
+    /// Whether the column has words, and is not mainly a column of addresses or status words.
     pub(crate) fn is_text(&self) -> bool {
         self.words > 0 && self.addresses * 2 < self.cells && self.states < self.cells
     }
 
-    /// Whether no cell could stand for an address, or mark one.
+    /// Whether the column has only words: no cell could be an address, a number or last octet, or a yes or no.
     pub(crate) fn has_only_words(&self) -> bool {
         self.is_text() && self.mentions + self.numbers + self.octet_ranges + self.answers == 0
     }
@@ -197,7 +199,8 @@ impl ColumnStatistics {
         self.is_majority(self.distinct)
     }
 
-    /// Every row has a number or the same text here, so a cell says nothing about its own row.
+    /// Whether every row has a number, or every row the same text, in this column. A cell then says nothing about its
+    /// own row.
     pub(crate) fn is_uninformative(&self) -> bool {
         let is_uniform = self.numbers == self.cells || self.distinct == 1;
         !self.has_gaps && self.cells > 1 && is_uniform

@@ -17,7 +17,7 @@ use crate::grid::{CellBudget, ImportTable, TableSource};
 use crate::scanner::ScannedAddresses;
 use crate::text::address::{expand_octet_shorthand, scan_for_addresses};
 
-/// The number of skipped rows of a table whose text is reported.
+/// The number of a table's skipped rows that get a note of their own. The remaining rows share one note.
 const SKIPPED_ROWS_NAMED_MAX: usize = 20;
 
 /// The heading of all cells outside the tables, for `--column`.
@@ -25,10 +25,10 @@ pub(crate) const TITLE_CELLS_HEADING: &str = "title";
 
 #[derive(Debug)]
 pub(crate) struct MappedTable {
-    /// It has no rows if the table is skipped.
+    /// The table's cells. Has no rows if the mapping skips the table.
     pub(crate) grid: ImportTable,
     pub(crate) mapping: TableMapping,
-    /// The number of lines by which it has moved down since the mapping was written.
+    /// The number of lines by which the table has moved down since the mapping was written.
     pub(crate) shift: i64,
 }
 
@@ -36,18 +36,20 @@ pub(crate) struct MappedTable {
 #[derive(Debug, Default)]
 pub(crate) struct MappedTables {
     pub(crate) tables: Vec<MappedTable>,
-    /// The user has mapped the file that is being added.
+    /// Whether the file that is being added has a mapping from the user, instead of a guessed one.
     pub(crate) is_stated: bool,
     /// The cells that a reader or the mapping leaves out, and the text outside the tables that has no address.
     pub(crate) left_out: Vec<ImportTable>,
-    /// The first cell with an address that the mapping neither reads nor skips. It may have been added since.
+    /// The location and text of the first cell with an address that the mapping neither reads nor skips. The cell may
+    /// have been added after the mapping was written.
     pub(crate) first_unmapped: Option<(SourceLine, String)>,
-    /// The addresses of the tables with replacements, which have to be accounted for too.
+    /// The addresses in the tables after the mapping's replacements. The import has to account for them, as for those
+    /// in the raw file.
     pub(crate) rewritten: Vec<ScannedAddresses>,
     pub(crate) notes: Vec<String>,
-    /// The errors that wait until the mapping is written.
+    /// The errors that are held back until `--write-mapping` has saved the mapping.
     pub(crate) stops: Vec<String>,
-    /// The cells that replacements have made longer.
+    /// Limits the total size of the cells that replacements have made longer.
     lengthened: CellBudget,
 }
 
@@ -60,9 +62,9 @@ impl MappedTables {
         let (rows, first) = (&sheet.rows, self.tables.len());
         let places = locate_tables(sheet, &mappings)?;
 
-        // Each row with the tables that have it.
+        // Pairs of a row and a table that contains the row.
         let mut owners: Vec<(usize, usize)> = Vec::new();
-        // The columns that a table has of each row. Only the rest is text.
+        // For each row, the columns that belong to a table. Only the rest can be a title or paragraph.
         let mut taken = vec![0..0; rows.len()];
         let mut cut: Vec<_> = mappings.into_iter().zip(places).zip(first..).collect();
         cut.sort_by_key(|((it, _), _)| it.format == TableFormat::Text);
@@ -85,7 +87,8 @@ impl MappedTables {
                 .as_ref()
                 .map(|it| rows.index_of_line(it.row.saturating_add_signed(place.shift)));
             let mut skipped = table.remove_skipped_rows(rows, &mut own)?;
-            // Other rows may have taken their numbers.
+            // Report the text of each skipped row, because inserting or sorting rows may have moved other rows to the
+            // numbers in `skip-rows`.
             let mut named = Findings::new();
             for &row in skipped.iter().filter(|_| !table.mapping.is_skipped) {
                 named.add(
@@ -118,7 +121,7 @@ impl MappedTables {
         Ok(())
     }
 
-    /// Keeps the rows that are in no table and have no address, because they may still speak of a mask or of DHCP.
+    /// Keeps the rows that are in no table and have no address, because they may still mention a netmask or DHCP.
     fn collect_plain_text(&mut self, rows: &ImportTable, taken: &[Range<usize>]) {
         let mut text = ImportTable::new(&rows.file, TableSource::Title, &[TITLE_CELLS_HEADING]);
         for row in (0..rows.len()).filter(|row| taken[*row].is_empty()) {
@@ -130,7 +133,8 @@ impl MappedTables {
         self.left_out.extend((text.len() > 0).then_some(text));
     }
 
-    /// The order of a list's keys may change, so its columns are found by their headings.
+    /// Adds the tables of a list of objects. The order of the objects' keys may change, so the columns are found by
+    /// their headings and not by position.
     pub(crate) fn add_list(
         &mut self,
         list: ImportTable,
@@ -174,7 +178,8 @@ impl MappedTables {
         Ok(())
     }
 
-    /// Fills a table. Cells beyond the `width` of the headings stay in their row, which they make invalid.
+    /// Copies the rows `own` into a table, and applies the mapping's replacements. Cells beyond the `width` of the
+    /// headings are copied too, so that their row is later refused as invalid.
     fn copy_rows(
         &mut self,
         source: &ImportTable,
@@ -237,7 +242,8 @@ impl MappedTables {
         Ok(())
     }
 
-    /// `owners` has each row with its tables. The mapping has named the `known` rows.
+    /// Collects and reports the cells that no table reads. `owners` has pairs of a row and a table that contains it.
+    /// `known` has the title, heading and skipped rows that the mapping accounts for.
     fn collect_left_out(
         &mut self,
         source: &ImportTable,
@@ -306,7 +312,7 @@ impl MappedTables {
 }
 
 impl MappedTable {
-    /// Moves the rows that the mapping skips out of `own`.
+    /// Removes the rows that the mapping skips from `own`, and returns them.
     fn remove_skipped_rows(
         &self,
         source: &ImportTable,
@@ -368,7 +374,7 @@ impl MappedTable {
     }
 }
 
-/// A table without cells, and the indexes of its rows.
+/// Returns an empty table for a mapping, and the indexes of the sheet's rows that belong to it.
 fn new_table(
     sheet: &Sheet,
     mapping: TableMapping,
@@ -429,8 +435,8 @@ fn new_table(
     ))
 }
 
-/// Infoblox has a row `header-KIND` for each kind of object, and that cell of every other row names its kind. Returns the column
-/// and the kind.
+/// Finds the cell `header-KIND` in a header row of an Infoblox export, and returns its column and the kind of object.
+/// Each data row names its kind in that column.
 pub(crate) fn infoblox_header(cells: &[impl AsRef<str>]) -> Option<(usize, String)> {
     cells.iter().enumerate().find_map(|(column, cell)| {
         let (start, kind) = cell.as_ref().split_at_checked("header-".len())?;
@@ -447,7 +453,7 @@ pub(crate) fn may_mention_addresses(cells: &[impl AsRef<str>]) -> bool {
         .any(|it| mentions_address(it.as_ref()) || is_partial_address(it.as_ref()))
 }
 
-/// A last octet such as `.81` counts, but a bare number does not.
+/// Whether a cell contains an address. A last octet such as `.81` counts, but a bare number does not.
 fn mentions_address(cell: &str) -> bool {
     let any_host = Some([10, 0, 0, 1].into());
     !scan_for_addresses(&expand_octet_shorthand(cell, any_host))

@@ -13,7 +13,7 @@ pub(crate) enum ColumnMeaning {
     Address,
     /// A network. If the row also has an address, this is its subnet.
     Network,
-    /// The network around the row's.
+    /// The larger network that contains the row's network.
     Parent,
     /// The first address of a range.
     First,
@@ -32,16 +32,16 @@ pub(crate) enum ColumnMeaning {
     Name,
     Description,
     Owner,
-    /// Whether it is in use.
+    /// A status word that says whether the row's address is in use.
     State,
     /// A routing domain.
     Space,
     /// The layer 2 domain of a network.
     VlanDomain,
     Gateway,
-    /// When a lease ends, in seconds since 1970.
+    /// When a DHCP lease ends, in seconds since 1970.
     Expires,
-    /// When a lease ends, as a date in the exporting host's locale.
+    /// When a DHCP lease ends, as a date in the exporting host's locale.
     ExpiresText,
     Label(String),
     /// Data that is not imported.
@@ -52,7 +52,7 @@ pub(crate) enum ColumnMeaning {
 }
 
 impl ColumnMeaning {
-    /// Whether a row has one value for it, even if several columns have it.
+    /// Whether a row has only one value with this meaning, even if several columns have the meaning.
     pub(crate) fn has_one_value(&self) -> bool {
         matches!(
             self,
@@ -82,7 +82,7 @@ pub(crate) struct Field {
     pub(crate) usage: Usage,
 }
 
-/// Tells the fields with one meaning apart.
+/// Distinguishes the fields that share a `ColumnMeaning`, such as `dhcp-range` and `reserved`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Usage {
     #[default]
@@ -97,11 +97,11 @@ pub(crate) enum Usage {
     Interface,
     /// A network that may be written as its gateway with a length.
     Gateway,
-    /// A column whose addresses need no check.
+    /// A column whose addresses may stay free without stopping the import (the field `ignore`).
     Unchecked,
 }
 
-/// The names of all fields except labels.
+/// Every field except labels: its name in a mapping, its meaning and its usage.
 const FIELDS: &[(&str, ColumnMeaning, Usage)] = &[
     ("cidr", ColumnMeaning::Address, Usage::Plain),
     ("network", ColumnMeaning::Network, Usage::Plain),

@@ -9,15 +9,15 @@ use super::{OPEN_END, RowAnchor, TableFormat, TableMapping};
 use crate::grid::ImportTable;
 use crate::text::words::is_same_heading;
 
-/// The present place of a table.
+/// Where a mapped table is in the current version of its sheet.
 #[derive(Debug, Default)]
 pub(super) struct TablePlace {
-    /// The number of lines by which it has moved down.
+    /// The number of lines by which the table has moved down since the mapping was written.
     pub(super) shift: i64,
-    /// The index of its heading row.
+    /// The index of the table's heading row, if it has one.
     pub(super) heading: Option<usize>,
     pub(super) lines: Range<u64>,
-    /// The first line that is not of the table above.
+    /// The line of the table's headings, or else of its first row. The table above ends before this line.
     top: u64,
 }
 
@@ -32,7 +32,7 @@ pub(super) fn locate_tables(
     let places = tables
         .iter()
         .map(|table| match locate_table(sheet, table, &found) {
-            // The user may have deleted it since.
+            // A skipped table need not be found, because the user may have deleted it from the sheet.
             Err(_) if table.is_skipped => Ok(TablePlace::default()),
             place => place,
         });
@@ -60,7 +60,8 @@ pub(super) fn locate_tables(
             places[**other].lines.start > first
                 && (columns.is_empty() || (columns.start < own.end && own.start < columns.end))
         });
-        // The sections of one table share its headings.
+        // End this table at the headings of the table below. If both are sections that share their headings, end it at
+        // the first row of the section below.
         let below = below.map(|it| &places[*it]).map(|it| {
             if it.top < first {
                 it.lines.start
@@ -98,7 +99,7 @@ fn locate_table(
             Some(line) if line == row || lines.len() == count => {
                 place.shift = line.wrapping_sub(*row).cast_signed();
             }
-            // The headings themselves are checked below.
+            // A missing anchor that is the heading row is not an error here, because the headings are checked below.
             None if lines.is_empty() && table.heading_row == Some(*row) => {}
             _ => {
                 return Err(wrong(format!(
@@ -110,7 +111,8 @@ fn locate_table(
     }
     let moved = |line: u64| line.saturating_add_signed(place.shift);
     if let Some(line) = table.heading_row {
-        // A section can move away from its headings.
+        // A section's anchor is below its headings, and can move without them. If the headings are not at the shifted
+        // line, use the nearest matching row above.
         let is_section = table.anchor.as_ref().is_some_and(|it| it.row > line);
         let nearest = || {
             (0..sheet.rows.index_of_line(moved(line).max(line) + 1))
@@ -138,7 +140,7 @@ fn locate_table(
     Ok(place)
 }
 
-/// Returns the index of the row.
+/// Checks that the row in `line` has the mapping's headings, and returns the row's index.
 fn check_headings(sheet: &Sheet, table: &TableMapping, line: u64) -> Result<usize, CliError> {
     let (rows, index) = (&sheet.rows, sheet.rows.index_of_line(line));
     let file = &rows.file;
@@ -168,7 +170,7 @@ fn check_headings(sheet: &Sheet, table: &TableMapping, line: u64) -> Result<usiz
 }
 
 impl TableMapping {
-    /// From its first column to its last.
+    /// The range of column indexes from the table's first mapped column to its last.
     pub(super) fn column_range(&self) -> Range<usize> {
         self.columns.first().map_or(0, |it| it.index)
             ..self.columns.last().map_or(0, |it| it.index + 1)

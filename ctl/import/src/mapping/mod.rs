@@ -1,8 +1,8 @@
 //! A mapping says where the tables of a file are, and what their columns mean.
 //!
-//! 1. `guess` proposes one, or [`parse`] reads the user's. Later stages see only the mapping and the cells, so an import with a
-//!    written mapping equals one without.
-//! 2. A mapping that does not fit its file is refused. Cells that it leaves out are reported.
+//! 1. `guess` proposes a mapping, or [`parse`] reads the user's. Later stages see only the mapping and the cells, so an
+//!    import with a saved guess has the same result as an import that guesses.
+//! 2. A mapping that does not fit its file is refused. Cells that the mapping leaves out are reported.
 
 pub(crate) mod column_statistics;
 pub(crate) mod cut;
@@ -27,63 +27,64 @@ use self::field::{ColumnMeaning, Field};
 use self::network::TableNetwork;
 use crate::facts::origin::SourceLine;
 
-/// The end of rows that go on until the next table.
+/// The end of a `RowRange` that goes on until the next table.
 pub(crate) const OPEN_END: u64 = u64::MAX;
 
-/// The lines of a table, both included.
+/// An inclusive range of lines in a sheet.
 pub(crate) type RowRange = RangeInclusive<u64>;
 
-/// The statements about one table. `docs/reference/mapping.md` describes them.
+/// The mapping of one table. `docs/reference/mapping.md` describes the fields.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TableMapping {
-    /// Its place in a mapping file, if it was read from one or written to one.
+    /// The table's line in a mapping file. `None` if this mapping was neither read from a file nor written to one.
     pub(crate) at: Option<SourceLine>,
-    /// Empty for a table that no mapping file lists, such as that of a lease file.
+    /// The file that contains the table. Empty for a table that no mapping file lists, such as that of a lease file.
     pub(crate) file: String,
     pub(crate) sheet: Option<String>,
-    /// The title above it, for a comment.
+    /// The title above the table, which a written mapping shows in a comment.
     pub(crate) caption: Option<String>,
     pub(crate) format: TableFormat,
     pub(crate) merges_tabs: bool,
     pub(crate) is_skipped: bool,
     pub(crate) anchor: Option<RowAnchor>,
     pub(crate) heading_row: Option<u64>,
-    /// `None` for all below the headings.
+    /// The table's data rows. `None` means all rows below the headings.
     pub(crate) rows: Option<RowRange>,
     pub(crate) ends_before: Option<String>,
-    /// The texts of rows that begin no further table.
+    /// The texts of rows that belong to this table, although they look like the title or headings of a new table.
     pub(crate) subheadings: BTreeSet<String>,
     pub(crate) skipped_rows: Vec<RowRange>,
     pub(crate) network: Option<TableNetwork>,
-    /// The cells that a row of `network` would have.
+    /// The fields and values for the pool that `network` creates.
     pub(crate) pool: Vec<(Field, String)>,
     pub(crate) ipv4_mask: Option<u8>,
     pub(crate) ipv6_mask: Option<u8>,
     pub(crate) space: Option<Name>,
-    /// `None` if it follows from the fields.
+    /// Which rows' addresses are in use. `None` if that follows from the fields of the columns.
     pub(crate) in_use: Option<InUse>,
-    /// From left to right.
+    /// The mapped columns, from left to right.
     pub(crate) columns: Vec<ColumnMapping>,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ColumnMapping {
-    /// Its line in the mapping file; 0 if it has none.
+    /// The column's line in the mapping file, or 0 if it is not in a file.
     pub(crate) line: u64,
-    /// The number of columns to its left.
+    /// The column's index in the sheet, from 0.
     pub(crate) index: usize,
-    /// `None` if any heading will do.
+    /// The heading that the column must have. `None` accepts any heading.
     pub(crate) heading: Option<String>,
     pub(crate) field: Field,
-    /// The field of the API, in ipamd's own format.
+    /// The API field that the column sets, if the table is in ipamd's own format.
     pub(crate) api_field: Option<String>,
-    /// Its cells are taken without precautions, as with `--column`.
+    /// Whether the import trusts the column's field, and skips the checks that guard against a wrong guess, as with
+    /// `--column`.
     pub(crate) is_literal: bool,
-    /// It counts only if the other column with its field is empty.
+    /// Whether the column is used only if the other column with the same field has an empty cell.
     pub(crate) is_fallback: bool,
-    /// The longest texts first.
+    /// Pairs of a search text and its replacement for the column's cells, the longest search text first.
     pub(crate) replacements: Vec<(String, String)>,
-    /// Its field was guessed from its cells. Only messages depend on that.
+    /// Whether the column's field was guessed from its cells. This affects only messages.
     pub(crate) is_guessed: bool,
 }
 
@@ -94,11 +95,12 @@ pub(crate) enum TableFormat {
     Table,
     /// Titles and paragraphs.
     Text,
-    /// The rows of one kind of object.
+    /// The rows of one kind of object in an Infoblox export.
     Infoblox,
-    /// Its columns are fields of the API.
+    /// ipamd's own format, whose columns are fields of the API.
     Ipamd,
-    /// The same, unless the cluster shows that its blocks are new networks. A mapping file has the result instead.
+    /// Like `Ipamd`, unless the cluster shows that the table's blocks are new networks. A mapping file never has this
+    /// variant, only the format that it resolves to.
     #[serde(skip_deserializing, rename = "ipamd")]
     IpamdOrNetworks,
 }
@@ -109,23 +111,24 @@ pub(crate) enum TableFormat {
 pub(crate) struct RowAnchor {
     pub(crate) row: u64,
     pub(crate) text: String,
-    /// Which one it is, from 1, of how many rows with that text.
+    /// If several rows have the text: which of them is the anchor (from 1), and how many there are.
     pub(crate) occurrence: Option<(usize, usize)>,
 }
 
-/// The rows whose address is in use, unless they call it free.
+/// Which rows of a table show that their address is in use. A row that calls its address free never does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum InUse {
     All,
-    /// Those with any other text.
+    /// The rows that have any text besides the address.
     AnyText,
-    /// Those whose text suggests a holder.
+    /// The rows whose text suggests a holder, as a name does.
     Holder,
 }
 
 impl TableMapping {
-    /// The error for a statement in a `line` of the mapping, or for the whole table if that is 0.
+    /// Builds an error that points to `line` of the mapping file, or to the whole table if `line` is 0. For a guessed
+    /// mapping, it names `file` instead.
     pub(crate) fn error(&self, file: &str, line: u64, reason: &str) -> CliError {
         CliError::File(match self.place(line) {
             Some(at) => format!("{at}: {reason}"),
@@ -133,7 +136,8 @@ impl TableMapping {
         })
     }
 
-    /// The mapping file and a `line` of it, or the table's first line if that is 0.
+    /// Formats the location of `line` in the mapping file, or of the table's first line if `line` is 0. `None` if the
+    /// mapping is in no file.
     pub(crate) fn place(&self, line: u64) -> Option<String> {
         let at = self.at.as_ref()?;
         Some(SourceLine::new(&at.file, at.line.max(line)).at())
@@ -143,7 +147,7 @@ impl TableMapping {
         self.rows.as_ref().is_none_or(|it| *it.end() == OPEN_END)
     }
 
-    /// Whether it maps a list of records, which has no rows to choose.
+    /// Whether the mapping is for a list of records, which has neither a heading row nor row numbers.
     pub(crate) fn is_of_list(&self) -> bool {
         self.heading_row.is_none() && self.rows.is_none()
     }

@@ -10,7 +10,8 @@ use crate::text::columns::{
 };
 use crate::text::words::normalize_heading;
 
-/// Columns that count only in an export. In other tables they have a person, a date or a system.
+/// Columns that are API fields only in an export. In other tables, such a heading has an unrelated person, date or
+/// system under it.
 const EXPORT_ONLY_COLUMNS: [&str; 5] = ["manager", "moved", "takenIn", EXPORTED_FROM, EXPORT_STAMP];
 
 /// The fields that a table of claims, of allocations or of pools may have.
@@ -30,7 +31,8 @@ fn allowed_native_fields(is_pool_table: bool) -> Vec<&'static str> {
     .concat()
 }
 
-/// The fields that suggest ipamd's own format. Other systems have fields with the omitted names, too.
+/// The fields whose headings suggest ipamd's own format. Names that other systems use too, such as `scope` and `vlan`,
+/// are left out.
 pub(crate) fn native_only_fields() -> Vec<&'static str> {
     let mut fields = [allowed_native_fields(false), allowed_native_fields(true)].concat();
     fields.retain(|field| {
@@ -75,7 +77,7 @@ pub(crate) fn has_export_headings(headings: &[String]) -> bool {
     (has("cidrs") && has("phase")) || (has("cidr") && has("generation") && has("allocatedat"))
 }
 
-/// A column of ipamd's own exports by its heading, however it is spelled.
+/// Returns the entry of `fields` that a heading names, ignoring case, spaces and punctuation.
 pub(crate) fn match_native_column(heading: &str, fields: &[&'static str]) -> Option<&'static str> {
     let heading = normalize_heading(heading);
     fields
@@ -84,7 +86,7 @@ pub(crate) fn match_native_column(heading: &str, fields: &[&'static str]) -> Opt
         .find(|field| normalize_heading(field) == heading)
 }
 
-/// The console's column in place of `purpose` and `phase`.
+/// The column that the web console's exports have in place of `purpose` and `phase`.
 pub(crate) const STATE_COLUMN: &str = "state";
 
 fn is_pool_table(headings: &[String]) -> bool {
@@ -141,7 +143,7 @@ pub(crate) fn api_fields(headings: &[String], stated: &[Option<&str>]) -> Vec<Op
     fields.map(|it| it.map(str::to_owned)).collect()
 }
 
-/// Whether no field is specific to claims.
+/// Whether a table with these API fields could also be a table of networks, because no field is specific to claims.
 pub(crate) fn may_be_network_table(fields: &[Option<String>]) -> bool {
     let common = ["name", "cidr", "description", "owner", "space", "tenant"];
     fields

@@ -12,7 +12,8 @@ use crate::text::columns::parse_integer_cell;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TableNetwork {
     pub(crate) block: Prefix,
-    /// Without a length, as in `10.0.7.x`, it becomes no pool.
+    /// Whether the network was written with a prefix length. Without one, as in `10.0.7.x`, it completes last octets
+    /// but gets no pool.
     pub(crate) has_length: bool,
 }
 
@@ -29,7 +30,7 @@ impl TableNetwork {
             let stem = format!("{word}.0")
                 .parse::<Ipv4Addr>()
                 .map(|first| (first, false));
-            // Three numbers may be a date or a version.
+            // Accept three octets only for a private network, because three numbers may also be a date or a version.
             whole
                 .ok()
                 .or(stem.ok().filter(|(first, _)| first.is_private()))
@@ -50,7 +51,8 @@ impl TableNetwork {
         (filled.clone().count() <= 2).then(|| filled.find_map(Self::in_text))?
     }
 
-    /// A cell with the leading octets of the network; `None` if they are not fixed, or the result is outside.
+    /// Completes a cell of last octets with the network's first three octets. Returns `None` if the network is larger
+    /// than a /24, or if the result is outside the network.
     pub(crate) fn complete(self, cell: &str) -> Option<String> {
         let Address::V4(first) = self.block.first() else {
             return None;
@@ -97,7 +99,7 @@ pub(crate) fn is_partial_address(cell: &str) -> bool {
     parse_octet(cell).is_some() || address::is_last_octet_shorthand(cell)
 }
 
-/// A spreadsheet may have saved it as `5.0`.
+/// Parses a cell as a number from 0 to 255. Accepts `5.0`, as a spreadsheet may have saved the number.
 pub(crate) fn parse_octet(cell: &str) -> Option<u8> {
     u8::try_from(parse_integer_cell(cell)?).ok()
 }

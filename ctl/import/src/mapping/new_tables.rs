@@ -1,4 +1,5 @@
-//! Notices a table that was added below a mapped one, whose fields and network would misread it.
+//! Detects a table that was added below a mapped table. Its rows would be misread with the mapped table's fields and
+//! network.
 
 use super::field::ColumnMeaning;
 use super::network::is_partial_address;
@@ -9,7 +10,8 @@ use crate::text::address::is_malformed_address;
 use crate::text::status_words::is_empty_or_placeholder;
 
 impl Sheet {
-    /// Those of a table's rows that could be the title or the headings of another one: words, with addresses below them.
+    /// Returns the rows among `own` that could be the title or the headings of another table: rows of words, with
+    /// addresses below them.
     pub(crate) fn subheadings(
         &self,
         own: impl DoubleEndedIterator<Item = usize>,
@@ -53,7 +55,9 @@ impl Sheet {
                     )
                 });
                 let may_begin = match cells.len() {
-                    // A guess cannot know which tables will get a network.
+                    // A row with one cell is a title that matters only to a table with a network. For a guessed
+                    // mapping, count it anyway, because the guess cannot know which tables the user will give a
+                    // network.
                     1 => {
                         (is_set_apart || of_addresses.next().is_some())
                             && (table.network.is_some() || table.at.is_none())

@@ -17,7 +17,7 @@ use crate::facts::origin::SourceLine;
 use crate::text::address::parse_length_or_netmask;
 use crate::text::address::scan_for_addresses;
 
-/// As many as a workbook has.
+/// The highest column number that a mapping accepts, which is the number of columns in an Excel sheet.
 const COLUMNS_MAX: usize = 16_384;
 
 #[derive(Deserialize)]
@@ -190,7 +190,8 @@ impl MappingSource {
         Ok(columns)
     }
 
-    /// Parses a text or a number.
+    /// Parses an optional TOML value, which may be a string or an integer, with `parse`. An error names the value's
+    /// line.
     fn value<T>(
         &self,
         value: Option<Spanned<Value>>,

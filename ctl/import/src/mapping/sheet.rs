@@ -10,18 +10,18 @@ const ROW_TEXT_CHARS_MAX: usize = 80;
 
 #[derive(Debug)]
 pub(crate) struct Sheet {
-    /// Its own name in a workbook, else that of its file.
+    /// The sheet's name in its workbook, or else the name of its file.
     pub(crate) name: String,
     pub(crate) is_in_workbook: bool,
-    /// Runs of tabs only align its columns.
+    /// Whether several tabs in a row count as one separator, because they only align the columns.
     pub(crate) merges_tabs: bool,
-    /// It has no headings.
+    /// All rows of the sheet, including heading rows, as a table without headings.
     pub(crate) rows: ImportTable,
     /// The first line of each Markdown table.
     pub(crate) underlined: BTreeSet<u64>,
 }
 
-/// The lines of the rows with some texts, whatever their case.
+/// For each of some row texts, in lowercase: the lines of the rows that have that text.
 #[derive(Debug)]
 pub(crate) struct RowsByText(HashMap<String, Vec<u64>>);
 

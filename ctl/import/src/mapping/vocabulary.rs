@@ -1,4 +1,5 @@
-//! The usual meanings of headings. Besides ipamd's own, it has common English and German ones, and those of these systems:
+//! The usual meanings of headings. The vocabulary has ipamd's own headings, common English and German headings, and
+//! those of these systems:
 //!
 //! | | headings |
 //! |---|---|
@@ -14,7 +15,8 @@ use super::field::{ColumnMeaning, Field};
 use crate::text::word_list::WORD_LIST;
 use crate::text::words::{heading_has_any_word, normalize_heading, word_list_contains};
 
-/// Headings without case, accents, spaces and marks, with what they mean.
+/// Lists of known headings, each with their meaning. The headings are normalized: lowercase, without accents, spaces or
+/// punctuation.
 static KNOWN_HEADINGS: LazyLock<Vec<(&str, ColumnMeaning)>> = LazyLock::new(|| {
     let lists = WORD_LIST.headings.iter();
     lists
@@ -72,7 +74,8 @@ pub(crate) const NETWORK_LOCATION_LABELS: &str = "vlan site location building fl
 /// What a heading means; `None` for one that is not known.
 pub(crate) fn known_heading_meaning(heading: &str) -> Option<ColumnMeaning> {
     single_heading_meaning(heading).or_else(|| {
-        // Alternatives, as in `Device/Host` or `Notes (purpose)`.
+        // A heading may list alternatives, as in `Device/Host` or `Notes (purpose)`. Accept it if each part is a known
+        // heading for free text, and prefer a name.
         let parts = heading.split(['/', '(', '&']).map(single_heading_meaning);
         let parts = parts.map(|it| it.filter(ColumnMeaning::is_free_text));
         let parts: Vec<ColumnMeaning> = parts.collect::<Option<_>>()?;

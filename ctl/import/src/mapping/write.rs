@@ -11,7 +11,7 @@ use crate::grid::{HEADING_SEARCH_ROWS, ImportTable};
 /// The number of characters of a cell that a comment shows.
 const SAMPLE_CHARS_MAX: usize = 24;
 
-/// The text of a mapping file. The tables and columns learn their lines in it.
+/// Returns the text of a mapping file, and records in each table and column the line on which it was written.
 pub(crate) fn write_mapping<'a>(
     file: &str,
     tables: impl Iterator<Item = (&'a mut TableMapping, &'a ImportTable)>,
@@ -160,7 +160,8 @@ fn column_line<'a>(column: &ColumnMapping, cells: impl Iterator<Item = &'a str>)
     )
 }
 
-/// A line break in a cell must not end the comment.
+/// Appends a comment to a line. Control characters become spaces, because a line break from a cell would end the
+/// comment.
 fn with_comment(line: String, comment: &str) -> String {
     if comment.is_empty() {
         line
@@ -169,7 +170,7 @@ fn with_comment(line: String, comment: &str) -> String {
     }
 }
 
-/// A string of JSON is one of TOML, except that TOML escapes DEL too.
+/// Formats a value for TOML. A JSON string is also a valid TOML string, except that TOML requires an escape for DEL.
 fn quoted(value: &impl Serialize) -> String {
     json!(value).to_string().replace('\u{7f}', "\\u007f")
 }

@@ -18,7 +18,8 @@ pub(crate) fn class_creation_steps(
         .collect();
     classes.sort_by_cached_key(|(_, class)| {
         let above = iter::successors(class.parent.as_ref(), |name| parents.get(*name));
-        // The node reports a cycle or a chain that is too long.
+        // Sort by the number of ancestors. Stop counting at the limit, and leave it to the node to report a cycle or a
+        // chain that is too long.
         above.take(CLASS_ANCESTORS_MAX + 1).count()
     });
     classes

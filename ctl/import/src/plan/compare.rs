@@ -13,23 +13,23 @@ use crate::inventory::claims::Inventory;
 use crate::inventory::pools::enclosing_blocks;
 use crate::text::address::AddressSpan;
 
-/// How an address differs from the record.
+/// How an address in the files differs from the cluster's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 enum DiscrepancyKind {
-    /// It was seen, and is free.
+    /// The address was seen in use, but is free.
     Free,
-    /// It was seen, and is in its grace period, retained, or in a former DHCP range.
+    /// The address was seen in use, but is in its grace period, retained, or in a former DHCP range.
     Released,
-    /// It was seen with a MAC address that its claim does not have.
+    /// The address was seen with a MAC address that its claim does not have.
     OtherMac,
-    /// It was seen with several MAC addresses.
+    /// The address was seen with several MAC addresses.
     SeveralMacs,
-    /// It is claimed, and was not seen.
+    /// The address is claimed, but was not seen.
     Unseen,
 }
 
-/// One line of the result.
+/// A finding of `ipamctl compare`, which is one line of its output.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct AddressDiscrepancy {
@@ -72,13 +72,14 @@ impl Row for AddressDiscrepancy {
 /// The sightings in one pool, by address.
 type SightingsByAddress<'a> = BTreeMap<Address, Vec<&'a Sighting>>;
 
-/// The sightings, by pool.
+/// The sightings that are to be compared, grouped by pool.
 #[derive(Debug)]
 pub(crate) struct Comparison<'a> {
     seen: BTreeMap<&'a str, SightingsByAddress<'a>>,
-    /// The addresses in no pool, each with its line.
+    /// The seen addresses that are in no pool, each with its file and line.
     pub(crate) outside: BTreeMap<Address, &'a str>,
-    /// The networks whose unseen claims are listed, if any are.
+    /// The networks that the files cover, with their spaces. `None` unless `--unseen` asks for the unseen claims in
+    /// them.
     networks: Option<&'a BTreeSet<(Name, Prefix)>>,
 }
 
@@ -88,14 +89,15 @@ pub(crate) struct PoolComparison<'a> {
     pool: &'a Pool,
     seen: SightingsByAddress<'a>,
     networks: Option<&'a BTreeSet<(Name, Prefix)>>,
-    /// The files cover the networks that they name, and the whole pool of any other address.
+    /// Whether `--unseen` covers the whole pool. That is so if the files have an address of the pool outside the
+    /// networks that they name.
     is_whole: bool,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Discrepancies<'a> {
     pub(crate) findings: Vec<AddressDiscrepancy>,
-    /// The best sighting of each free address, with its space.
+    /// The most informative sighting of each free address, with the address's space.
     pub(crate) unknown: Vec<(&'a Sighting, &'a Name)>,
 }
 
@@ -133,7 +135,8 @@ impl<'a> Comparison<'a> {
         self.seen.values().map(SightingsByAddress::len).sum()
     }
 
-    /// Takes out the part for a pool, if the files concern it.
+    /// Removes and returns the part of the comparison for one pool. `None` if the files have no address or network in
+    /// that pool.
     pub(crate) fn take_pool(&mut self, pool: &'a Pool) -> Option<PoolComparison<'a>> {
         let (seen, networks) = (
             self.seen.remove(pool.name.as_str()).unwrap_or_default(),
@@ -167,7 +170,7 @@ impl<'a> Comparison<'a> {
 }
 
 impl<'a> PoolComparison<'a> {
-    /// Whether the inventory must have the claim of this block.
+    /// Whether the comparison needs the claim of this block, so that it must be loaded into the inventory.
     pub(crate) fn concerns(&self, block: Prefix) -> bool {
         self.is_whole || self.is_seen(block) || self.is_named(block)
     }
@@ -180,7 +183,8 @@ impl<'a> PoolComparison<'a> {
         })
     }
 
-    /// `others` has the pool's allocations that are no claims of the inventory, by first address.
+    /// Compares the pool's sightings with its claims, and adds the differences to `found`. `others` has the pool's
+    /// allocations that are not claims of the inventory, by first address.
     pub(crate) fn compare(
         &self,
         inventory: &Inventory,
@@ -236,7 +240,8 @@ impl<'a> PoolComparison<'a> {
     }
 }
 
-/// The findings for one address. `other` is its allocation, if it has no claim in the inventory.
+/// Returns the findings for the sightings of one address. `other` is the address's allocation, if that is not a claim
+/// of the inventory.
 fn find_discrepancies(
     inventory: &Inventory,
     pool: &str,
@@ -249,7 +254,8 @@ fn find_discrepancies(
         .iter()
         .filter_map(|one| one.mac.as_ref())
         .collect();
-    // The MAC address of a larger block is not that of each host in it.
+    // Compare MAC addresses only for a claim of a single address. The MAC address on a larger claim does not apply to
+    // each host in it.
     let recorded = claim
         .filter(|claim| claim.block.is_single())
         .map_or(&[][..], |claim| &claim.macs);

@@ -13,7 +13,8 @@ use crate::facts::{Host, SpaceHint, drop_exported_status};
 use crate::inventory::pools::{ImportPoolIndex, is_host_address, pool_ref_of};
 use crate::text::sanitize_names::default_pool_name;
 
-/// The claim of a host. Lists of hosts often have the gateway and the ends of the network, which the pool reserves itself.
+/// Plans the claim of a host. Skips a gateway, network or broadcast address that the pool reserves itself, because
+/// lists of hosts often include them.
 pub(super) fn plan_host(
     origin: Origin,
     host: Host,
@@ -60,7 +61,8 @@ pub(super) fn plan_claim(
     if let Some(fault) = host.fault {
         return ImportStep::faulty(location, fault);
     }
-    // Only the pool's own tenant can record a claim as it was.
+    // Make an exported claim an ordinary claim unless it names a pool of this tenant, because only the pool's own
+    // tenant can record a claim exactly as it was.
     if claim.pool.as_ref().is_none_or(|it| it.tenant.is_some())
         && let Some(skip) = drop_exported_status(&mut claim)
     {
@@ -87,7 +89,8 @@ pub(super) fn plan_claim(
     }
 }
 
-/// The space in which to find a host's pool, and an unused one that would separate it from the hosts it collides with.
+/// Returns the space in which to find a host's pool. If the row suggests a space that is not used, that space is the
+/// second result: it would separate the host from those that it collides with.
 pub(super) fn space_of_host(
     host: &Host,
     pools: &ImportPoolIndex,
@@ -109,7 +112,8 @@ pub(super) fn space_of_host(
     }
 }
 
-/// Takes `--pool`, else the host's own choice, else the innermost pool.
+/// Sets the pool of a host's claim: `--pool`, else the claim's own pool, selector or class, else the innermost pool
+/// that contains the block.
 fn choose_pool(
     origin: &Origin,
     host: &mut Host,
@@ -118,7 +122,8 @@ fn choose_pool(
     options: &PlanOptions,
 ) -> Result<(), String> {
     let block = host.block();
-    // A gateway may be in another network of the files than `--pool`.
+    // Do not force an implied address into `--pool` if another pool has it: a gateway may be in another network of the
+    // files.
     let is_elsewhere = |name: &str| {
         let pool = block.and_then(|block| pools.pool_for_block(space, block));
         origin.is_implied && pool.is_some_and(|(_, pool)| pool.name != name)
@@ -127,7 +132,8 @@ fn choose_pool(
         (host.claim.pool, host.claim.pool_selector) = (Some(forced.clone()), None);
         return Ok(());
     }
-    // One pool may have served all scopes, but each space has its own. Another tenant's pool is used as named.
+    // If the host goes to its scope's space, drop a named pool that is not in that space: in the source system, one
+    // pool may have served all scopes, but here each space has its own. Another tenant's pool is used as named.
     let is_usable = |named: &PoolRef| {
         named.tenant.is_some() || pools.pools_in_space(space).any(|it| it.name == named.name)
     };
@@ -150,7 +156,7 @@ fn choose_pool(
                 "no pool of space {space} has this block; create one with '{command}'"
             ));
         }
-        // Field validation reports a value that is not a block.
+        // The `cidr` is not a valid block. Use a placeholder pool, so that field validation reports the `cidr`.
         None => "none".to_owned(),
     };
     host.claim.pool = Some(pool_ref_of(&name));

@@ -27,11 +27,12 @@ pub(crate) struct Planner<'a> {
     classes: Vec<(RowRef, ClassCreate)>,
     pools: Vec<NewPool>,
     subnets: Vec<(Origin, Box<Subnet>)>,
-    /// The scopes that have no space, and were reported.
+    /// The scopes for which a note has already said that no space has their name.
     reported_scopes: BTreeSet<Name>,
 }
 
-/// The steps for all items at once. `held` returns the blocks that are taken in some addresses.
+/// Plans all items at once, and returns their steps. `held` returns the blocks that are already taken in a range or
+/// reservation.
 pub(crate) fn plan_import(
     items: impl IntoIterator<Item = Item>,
     pools: &mut ImportPoolIndex,
@@ -62,7 +63,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// The steps of an item. `held` has the blocks that are taken in its addresses.
+    /// Plans one item, and returns its steps. `held` has the blocks that are already taken in the item's range or
+    /// reservation.
     pub(crate) fn add(
         &mut self,
         item: Item,

@@ -1,4 +1,5 @@
-//! Lays out networks as pools: finds the parent and a free name of each, and adds it to the index as pending.
+//! Lays out networks as pools: finds a parent and a free name for each network, and adds its pool to the index as
+//! pending.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -14,17 +15,18 @@ use crate::inventory::pool_block::PoolBlock;
 use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks};
 use crate::text::sanitize_names::dashed_cidr;
 
-/// The place of a subnet.
+/// The result of placing a subnet among the pools.
 #[derive(Debug)]
 pub(super) enum Placed {
     New(Box<PoolCreate>),
-    /// This pool has its block.
+    /// The pool with this name already has exactly the subnet's block. The second field is the VLAN that the files
+    /// state.
     Existing(String, StatedVlan),
-    /// It is merged with the one from this line.
+    /// The subnet repeats the subnet in this line, and is merged with it.
     Repeated(SourceLine),
 }
 
-/// The index as it will be once these networks have their pools.
+/// Returns the index as it will be once the networks among `facts` have their pools.
 pub(crate) fn with_networks<'a>(
     mut pools: ImportPoolIndex,
     facts: impl Iterator<Item = &'a Fact>,
@@ -60,14 +62,16 @@ pub(super) fn add_pool(pool: &PoolCreate, default_space: &Name, pools: &mut Impo
     }
 }
 
-/// Places parents before their children. Of several facts about one subnet, the first with a value counts.
+/// Places the subnets, parents before their children, and calls `each` with every result. Facts about the same subnet
+/// are merged, and for each field the first value wins.
 pub(super) fn place_subnets(
     mut subnets: Vec<(&Origin, &Subnet)>,
     default_space: &Name,
     pools: &mut ImportPoolIndex,
     mut each: impl FnMut(&Origin, Prefix, Placed),
 ) {
-    // The first space keeps the plain names.
+    // Rank the spaces, with the default space first. If names collide, the pools of the first space keep the plain
+    // names.
     let (mut spaces, mut divided) = (BTreeMap::from([(default_space, 0)]), HashSet::new());
     for (origin, Subnet { space, block, .. }) in &subnets {
         let rank = spaces.len();
@@ -103,7 +107,8 @@ pub(super) fn place_subnets(
                     Placed::Existing(pool.name.clone(), merged.vlan),
                 );
             }
-            // A single address needs a pool of its own only if it has no other.
+            // Create no pool for an implied subnet of one address if an enclosing pool or `--pool` can take the
+            // address.
             around
                 if origin.is_implied
                     && block.is_single()
@@ -121,7 +126,8 @@ pub(super) fn place_subnets(
     }
 }
 
-/// A pool without children allocates only addresses that a host can use.
+/// Builds the request for a subnet's pool, and adds the pool to the index as pending. A pool without children
+/// (`is_leaf`) allocates only addresses that a host can use.
 fn new_pool(subnet: Subnet, is_leaf: bool, pools: &mut ImportPoolIndex) -> Box<PoolCreate> {
     let Subnet {
         space,
@@ -137,7 +143,7 @@ fn new_pool(subnet: Subnet, is_leaf: bool, pools: &mut ImportPoolIndex) -> Box<P
         name => format!("{name}-{}", dashed_cidr(block)),
     };
     details.keep_written_name(&names, &name);
-    // A root pool has no owner.
+    // Keep the owner as an annotation, because a root pool cannot have an owner.
     if !details.owner.is_empty() {
         details
             .annotations

@@ -25,7 +25,7 @@ use crate::text::address::{AddressSpan, is_special_use_address};
 #[derive(Debug, Clone)]
 pub(crate) struct Sighting {
     pub(crate) address: Address,
-    /// The smallest existing pool that contains it, or the pool that its row names.
+    /// The smallest existing pool that contains the address, or the pool that its row names.
     pub(crate) pool: Option<String>,
     /// The normalized MAC address.
     pub(crate) mac: Option<String>,
@@ -44,9 +44,9 @@ pub(crate) struct Observed<'a> {
     notes: Vec<String>,
     /// The rows that are not compared, by reason.
     left_out: Findings<String>,
-    /// They are reported unless another row has them.
+    /// The addresses that were skipped. `take_notes` reports each unless another row shows the same address in use.
     skipped_addresses: Vec<(SourceLine, AddressSpan, SkipReason)>,
-    /// Places the claims that a file states in full.
+    /// Finds the pools of the claims that a file states in full, as an export does.
     planner: Planner<'a>,
 }
 
@@ -62,7 +62,7 @@ impl<'a> Observed<'a> {
         }
     }
 
-    /// Fails for a row that cannot be read.
+    /// Records the addresses and networks of an item. Fails for a row that cannot be read.
     pub(crate) fn add(
         &mut self,
         mut item: Item,
@@ -112,7 +112,7 @@ impl<'a> Observed<'a> {
         Ok(())
     }
 
-    /// What was not read or is not compared, each with its line.
+    /// Returns the notes about what was not read or is not compared, each with its file and line.
     pub(crate) fn take_notes(&mut self) -> Vec<String> {
         let seen: HashSet<Address> = self.sightings.iter().map(|it| it.address).collect();
         for (source, span, reason) in take(&mut self.skipped_addresses) {

@@ -8,11 +8,11 @@ use crate::args::Import;
 #[derive(Debug, Clone)]
 pub(crate) struct PlanOptions {
     pub(crate) tenant: Name,
-    /// The space of the facts that name none.
+    /// The space for the facts that name no space (`--space`).
     pub(crate) space: Name,
-    /// The pool of all claims.
+    /// The pool for all claims, if `--pool` is given.
     pub(crate) pool: Option<PoolRef>,
-    /// The grace period of new pools that state none.
+    /// The grace period for new pools whose rows state none (`--grace`).
     pub(crate) grace_seconds: Option<u32>,
 }
 
@@ -26,7 +26,7 @@ impl PlanOptions {
         }
     }
 
-    /// Those of a command without flags.
+    /// The options of a command without flags.
     pub(crate) fn new(tenant: Name) -> Self {
         Self {
             tenant,

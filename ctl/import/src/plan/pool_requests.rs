@@ -43,7 +43,8 @@ pub(crate) fn sort_parents_first(mut queued: Vec<NewPool>) -> Vec<NewPool> {
             parent.is_none_or(|parent| !waiting.contains(&parent.name))
         });
         if ready.is_empty() {
-            // The node reports pools whose parents form a cycle.
+            // Any pools that remain have parents that form a cycle. Append them anyway, and let the node report the
+            // error.
             ordered.extend(later);
             return ordered;
         }

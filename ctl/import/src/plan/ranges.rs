@@ -26,7 +26,7 @@ pub(super) struct RangePlan<'a> {
 }
 
 impl RangePlan<'_> {
-    /// Claims its only address, unless that is taken.
+    /// Plans the claim for a reservation of a single address. Returns no steps if the address is taken.
     pub(super) fn single_address_steps(
         &self,
         held: &[HeldBlock],
@@ -64,9 +64,10 @@ impl RangePlan<'_> {
         let held = held
             .iter()
             .filter(|one| wanted.iter().any(|it| it.overlaps(one.block.into())));
-        // A block that will be free is asked for by itself, so that only it is refused.
+        // Request each block that awaits reclaim in a claim of its own, so that a refusal affects only that block.
         let (released, held): (Vec<_>, Vec<_>) = held.partition(|one| one.awaits_reclaim);
-        // A block from before the row had a name. A single address is more likely a host.
+        // Recognize a block that an earlier import claimed before the row had a name. An unnamed single address does
+        // not count, because it is more likely a host.
         let was_unnamed = |HeldBlock { block, claim, .. }: &HeldBlock| {
             !self.is_reservation
                 && !block.is_single()
@@ -87,7 +88,7 @@ impl RangePlan<'_> {
                 .flat_map(|block| self.pools.split_around_pools(space, block))
                 .collect()
         };
-        // The blocks of an earlier import are asked for again, so that they are compared with the row.
+        // Request the blocks of an earlier import again, so that their claims are compared with the row.
         let expected = blocks_around(&[&foreign, &released]);
         let again = own
             .iter()
@@ -120,7 +121,7 @@ impl RangePlan<'_> {
         steps
     }
 
-    /// Its parts, without the addresses that their pools reserve.
+    /// The parts of the range to claim: those that no other fact has, without the addresses that their pools reserve.
     fn wanted(&self) -> Vec<AddressSpan> {
         let Addresses {
             space, span, parts, ..

@@ -1,4 +1,5 @@
-//! Plans the import of the hosts that servers know. A claim that has a host's address is that host, whatever its name.
+//! Plans the import of the hosts in the files of DNS and DHCP servers. An existing claim at a host's address is taken
+//! to be that host, whatever its name.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -40,23 +41,23 @@ pub(crate) enum HostStep<'a> {
         labels: BTreeMap<String, String>,
         placement: Placement,
     },
-    /// The files contradict each other or the cluster, and this says what counts.
+    /// The files contradict each other or the cluster. The text tells the user which value wins.
     Contradiction(RowRef, String),
 }
 
-/// The space, after the import's other rows.
+/// The claims, routers and DHCP ranges of the import's space, after all other rows have been imported.
 #[derive(Debug, Default)]
 pub(crate) struct SpaceContent {
     claims: BTreeMap<Prefix, Claim>,
     dns_names: HashMap<(String, Family), Address>,
-    /// Gateways and next hops.
+    /// The gateways and next hops of the space's pools.
     routers: BTreeSet<Address>,
-    /// The gateways of the files, in a dry run.
+    /// The gateways that the files would give to pools. Filled only in a dry run, where the pools do not get them.
     pub(crate) planned_gateways: BTreeSet<Address>,
     /// The addresses of the servers' hosts that a table or hosts file of the same import lists too.
     pub(crate) listed_hosts: BTreeSet<Address>,
     dhcp_ranges: Vec<Range>,
-    /// The ranges of the files. In a dry run, the pools lack them.
+    /// The DHCP ranges that the files state. In a dry run, the pools lack them.
     stated_ranges: Vec<Range>,
     is_before_version_6: bool,
 }
@@ -88,7 +89,7 @@ impl SpaceContent {
                 labelled_dns_name(&claim.labels)
                     .map(|name| ((name, block.family()), block.first())),
             );
-            // A corrected row takes the place of such a reservation.
+            // Ignore the reservation of a formerly refused row, because the corrected row replaces that reservation.
             if !claim.labels.0.contains_key(REFUSED_ROW_LABEL) {
                 content.claims.insert(block, claim);
             }
@@ -106,7 +107,8 @@ impl SpaceContent {
         contains(&self.dhcp_ranges, address) || contains(&self.stated_ranges, address)
     }
 
-    /// The placement that a host's claim lacks. A router in a DHCP range is no fixed host, since no client gets its address.
+    /// Returns the mark that a host's claim still needs, as a router or as a fixed host in a DHCP range, or else
+    /// `Ordinary`. A router in a DHCP range is not a fixed host, since no client gets its address.
     fn missing_placement(&self, host: &MergedHost, existing: Option<&Claim>) -> Placement {
         if self.is_before_version_6 || existing.is_some_and(|it| it.router || it.in_dhcp_range) {
             Placement::Ordinary
@@ -136,7 +138,8 @@ impl SpaceContent {
         } = host;
         let holder = |name: &String| self.dns_names.get(&(name.clone(), Family::of(*address)));
         let own = existing.and_then(|it| labelled_dns_name(&it.labels));
-        // A DHCP server appends its domain to a short name, whereas a row states the full name.
+        // If a row of this import has the same short name with another domain, keep the row's name. A DHCP server only
+        // appends its own domain to a short name, whereas a row states the full name.
         if let (Some(claim), Some(own), [name]) = (existing, &own, &dns_names[..])
             && own != name
             && self.listed_hosts.contains(address)
@@ -244,7 +247,8 @@ impl<'a> HostPlanner<'a> {
         let claim = ClaimCreate {
             name: Some(name),
             cidr: Some(location.cidr),
-            // A reservation cannot lie in a DHCP range.
+            // Claim a router that only a DHCP option names as a reservation, unless the claim needs a placement: a
+            // reservation cannot lie in a DHCP range.
             purpose: (is_implied && placement == Placement::Ordinary)
                 .then_some(ClaimPurpose::Reservation),
             description: if is_implied {
@@ -266,7 +270,8 @@ impl<'a> HostPlanner<'a> {
         steps
     }
 
-    /// Before state version 6, records the dynamic ranges as labelled reservations, around all that is in them.
+    /// Before state version 6, plans labelled reservations for the dynamic ranges, around the hosts and claims in them.
+    /// Later versions need no such steps.
     pub(crate) fn range_reservations(
         &self,
         facts: &ServerFacts,
@@ -309,7 +314,8 @@ impl<'a> HostPlanner<'a> {
         steps
     }
 
-    /// Names the networks without a pool, the addresses that are mentioned but stay free, and the claims in dynamic ranges.
+    /// Returns warnings about the networks without a pool, the addresses that are mentioned but stay free, and the
+    /// claims in dynamic ranges.
     pub(crate) fn warnings(&self, facts: &ServerFacts, hosts: &[MergedHost]) -> Vec<String> {
         let (content, mut outside) = (self.content, Vec::from_iter(&self.outside));
         outside.sort_by_key(|(_, count)| Reverse(**count));
@@ -365,7 +371,8 @@ impl<'a> HostPlanner<'a> {
         lists.into_iter().flatten().collect()
     }
 
-    /// A record that gets no claim stays in the static zone. A fixed host must get one.
+    /// Returns why a host gets no claim, or `None` if it gets one. A fixed host must always get a claim. A DNS record
+    /// that gets no claim stays in the static zone.
     fn reason_to_skip(&self, host: &MergedHost) -> Option<&'static str> {
         let content = self.content;
         let is_router =
@@ -416,7 +423,7 @@ fn list_examples(heading: &str, mut items: impl Iterator<Item = String>) -> Opti
     (!shown.is_empty()).then(|| format!("{heading}: {}", shown.join(", ")))
 }
 
-/// The ranges are coalesced.
+/// Whether any of `ranges` contains the address. The ranges must be sorted and coalesced.
 fn contains(ranges: &[Range], address: Address) -> bool {
     let next = ranges.get(ranges.partition_point(|it| it.last < address));
     next.is_some_and(|it| it.first <= address)

@@ -13,18 +13,19 @@ pub(crate) const RANGES_FIELD: &str = "dhcpRanges";
 
 /// A field of a pool that differs from the file.
 pub(crate) struct Setting {
-    /// Its path, such as `dns.search`.
+    /// The field's path, such as `dns.search`.
     pub(crate) field: &'static str,
     pub(crate) value: Value,
-    /// The pool has another value.
+    /// Whether the pool has a different value for the field, as opposed to no value.
     pub(crate) is_contradicted: bool,
 }
 
-/// Without a pool, all settings of the subnet.
+/// Returns the settings of a DHCP server's subnet that its pool lacks or contradicts. Without a pool, returns all
+/// settings of the subnet.
 pub(crate) fn differing_settings(subnet: &SubnetFact, pool: Option<&Pool>) -> Vec<Setting> {
     let mut settings = Vec::new();
     let mut status = json!(pool.map(|it| &it.status));
-    // The file cannot have IPv6 name servers.
+    // Leave the pool's IPv6 name servers out of the comparison, because the server's file cannot have them.
     if let Some(Value::Array(servers)) = status.pointer_mut("/dns/nameservers") {
         servers.retain(|it| it.as_str().is_some_and(|it| !it.contains(':')));
     }
@@ -73,14 +74,15 @@ pub(crate) fn differing_settings(subnet: &SubnetFact, pool: Option<&Pool>) -> Ve
         .gateway()
         .filter(|it| subnet.prefix.contains_address(*it));
     let present = cidr.and_then(|it| Some(it.gateway?.to_string()));
-    // The setting may be `off`.
+    // If the pool resolves no gateway, compare with its own setting, so that `off` counts as a contradiction.
     add(
         "gateway",
         json!(gateway),
         &json!(present.or_else(|| pool?.gateway.clone())),
     );
     add("routes", json!(routes(subnet)), &status["routes"]);
-    // Ranges only grow: the server leases these addresses, and another server may lease the others.
+    // Only add DHCP ranges, and never remove any: this server leases the file's ranges, and another server may lease
+    // the pool's other ranges.
     let mut texts = pool.map_or_default(|it| it.dhcp_ranges.clone());
     let present: Vec<Range> = texts.iter().filter_map(|it| address_range(it)).collect();
     let missing = Range::coalesce(
@@ -98,7 +100,8 @@ pub(crate) fn differing_settings(subnet: &SubnetFact, pool: Option<&Pool>) -> Ve
     settings
 }
 
-/// The routes from which `publish` makes the same option. It always adds the default route of the gateway (RFC 3442).
+/// Returns the pool routes from which `ipamctl publish` would write the subnet's option of static routes again. They
+/// omit the default route through the gateway, because `publish` always adds that route (RFC 3442).
 fn routes(subnet: &SubnetFact) -> Option<Vec<Value>> {
     let OptionValue::Routes(all) = subnet.options.get(&OptionCode::Routes)? else {
         return None;

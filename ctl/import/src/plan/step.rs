@@ -13,7 +13,7 @@ use crate::facts::skip_reason::SkipReason;
 use crate::facts::{Fault, Matching, StatedVlan};
 use crate::text::sanitize_names::{default_claim_name, is_pre_edit_name};
 
-/// One thing that an import does. A row may lead to several: a range is several blocks.
+/// An action of an import. A row may lead to several steps, as when a range needs several blocks.
 #[derive(Debug)]
 pub(crate) enum ImportStep {
     /// Create a class. Classes come before pools, and a parent before its children.
@@ -30,17 +30,17 @@ pub(crate) enum ImportStep {
     Claim {
         location: RowRef,
         claim: Box<ClaimCreate>,
-        /// The size of the request.
+        /// The size of the request's JSON in bytes.
         bytes: usize,
     },
     /// The cluster has what the row asks for.
     Exists(RowRef),
-    /// The same for a network. It has the name of the pool.
+    /// The cluster already has a pool for the row's network. The `RowRef` has that pool's name.
     PoolExists(RowRef, StatedVlan),
     /// The row asks for nothing.
     Skipped {
         location: RowRef,
-        /// Why; many rows may share it.
+        /// Why the row is skipped. Many rows may share this text, and the report counts them by it.
         reason: String,
         /// The explanation for this row.
         detail: Option<String>,
@@ -86,7 +86,7 @@ impl ImportStep {
         }
     }
 
-    /// A row that a node refuses, or would refuse.
+    /// The step for a row that a node refuses, or would refuse, with `problem`.
     pub(crate) fn refused(location: RowRef, problem: &Problem) -> Self {
         let fields = problem.fields();
         let fields = fields.iter().map(|field| {
@@ -128,11 +128,11 @@ pub(crate) struct RowRef {
     pub(crate) name: String,
     pub(crate) cidr: String,
     pub(crate) matching: Matching,
-    /// A space in which the row would not collide with others.
+    /// A space to suggest if the row's address is taken, because the row would not collide with others there.
     pub(crate) suggested_space: Option<Name>,
     /// The pool that the row names, or the parent of its pool; empty if it names none.
     pub(crate) pool: String,
-    /// The space of the row, unless its pool decides that.
+    /// The row's space. If the row's pool is known, the pool's space counts instead.
     pub(crate) space: Option<Name>,
     /// The subnets and gateways of an exported pool.
     pub(crate) networks: Vec<ResolvedCidr>,
@@ -156,18 +156,20 @@ impl RowRef {
         Self::new(Origin::new(source))
     }
 
-    /// The row has no name, so its claim is named after its block.
+    /// Whether the row has no name, so that its claim is named after its block.
     pub(crate) fn is_unnamed(&self) -> bool {
         self.name == default_claim_name(&self.cidr)
     }
 
-    /// Why a refused row of a sheet needs no claim: its pool reserves the address for DHCP clients or for a router.
+    /// Returns why a refused row of a sheet needs no claim: its pool reserves the address for DHCP clients or for a
+    /// router. `None` if the refusal is an error.
     pub(crate) fn reason_to_skip(&self, problem: &Problem) -> Option<&'static str> {
         let held = self
             .covering_holder(problem)
             .filter(|_| self.origin.has_derived_name())?;
         Some(match held.reserved_as?.as_str() {
-            // The server could lease the address of any other host to a second client.
+            // Skip only DHCP leases and dynamic ranges. Any other host without a claim is an error, because the server
+            // could lease its address to a second client.
             "DhcpRange" if self.origin.is_dynamic => "it is left to the DHCP server",
             "Gateway" => {
                 "it is a gateway or next hop; 'ipamctl claim create --router' records the router"
@@ -188,7 +190,7 @@ impl RowRef {
         held?.claim
     }
 
-    /// The file and the line.
+    /// Formats the row's location for messages: the file and line, and for a Terraform resource also its name.
     pub(crate) fn at(&self) -> String {
         let at = self.origin.source.at();
         if self.origin.terraform.is_some() {
@@ -199,8 +201,8 @@ impl RowRef {
     }
 }
 
-/// Whether a claim that has the block of a row is that row's: its name may be from an earlier release, or from before a sheet
-/// was corrected.
+/// Whether `name`, the name of the claim at a row's block, belongs to that row. The name may also be from an earlier
+/// release, or from before the sheet was corrected.
 pub(crate) fn is_name_of_row(location: &RowRef, name: &str) -> bool {
     name == location.name
         || name == location.matching.former_name

@@ -1,9 +1,12 @@
 //! Decides which VLAN each new pool of an import asks for.
 //!
-//! 1. Pools to which the files give one ID in one domain share it. So does a pool with its ancestor.
-//! 2. If an unrelated pool of the domain has the ID, that is reported, and only an exported pool gets it. This holds
-//!    for an ID in the field, the label or the parameter. An ID that the pool inherits is reported and shared.
-//! 3. Such an ID, or a text that is no ID, does not keep the pool from being created: its hosts would go to the pool around it.
+//! 1. If the files give several pools the same VLAN ID in one domain, the pools share the ID. So do a pool and its
+//!    ancestor.
+//! 2. If an unrelated pool of the domain has the ID, the import warns, and only an exported pool gets the ID. This
+//!    holds for an ID in the field, the label or the parameter `vlan`. An ID that the pool inherits is reported and
+//!    shared.
+//! 3. A taken ID, or a text that is not an ID, does not keep the pool from being created. Otherwise the pool's hosts
+//!    would go to the enclosing pool.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
@@ -18,27 +21,27 @@ use ipam_types::name::Name;
 use super::step::{ImportStep, RowRef};
 use crate::facts::findings::Findings;
 
-/// The annotation with a VLAN that its pool did not get.
+/// The annotation that keeps the VLAN from a pool's row if the pool did not get that VLAN.
 const WRITTEN_VLAN_ANNOTATION: &str = "writtenVlan";
 
 /// The VLANs of a tenant's existing and planned pools. A domain may span spaces.
 #[derive(Debug, Default)]
 pub(crate) struct VlanPlan {
     pools: BTreeMap<String, PlacedPool>,
-    /// The pools that give each domain an ID: those that have it as their own, and those that inherit it and set the domain.
+    /// For each VLAN domain and ID: the pools that have the ID as their own, or that inherit it and set the domain.
     holders: BTreeMap<(String, u16), Vec<String>>,
-    /// The ID that the files give to each pool.
+    /// The VLAN IDs that the files give to each pool.
     stated: BTreeMap<String, BTreeSet<u16>>,
-    /// The existing pools that lack the field, with their effective IDs.
+    /// The existing pools that do not set the field `vlan`, each with its effective VLAN ID.
     without_field: BTreeMap<String, Option<u16>>,
 }
 
 #[derive(Debug)]
 struct PlacedPool {
-    /// Empty for a root.
+    /// The name of the pool's parent. Empty for a root pool.
     parent: String,
     domain: Option<String>,
-    /// The pool's ID, and the name of the pool that sets it: this pool or an ancestor.
+    /// The pool's VLAN ID, and the name of the pool that sets it: this pool or an ancestor.
     vlan: Option<(u16, String)>,
 }
 
@@ -76,7 +79,8 @@ impl VlanPlan {
         }
     }
 
-    /// Corrects the requests of the pools, of which parents come first. Returns warnings, each once for all rows that it concerns.
+    /// Adjusts the VLANs in the pool requests of `steps`, in which parents must come first. Returns the warnings, each
+    /// once for all rows that it concerns.
     pub(crate) fn settle(&mut self, steps: &mut [ImportStep]) -> Vec<String> {
         for step in steps.iter() {
             let (name, id) = match step {
@@ -105,7 +109,7 @@ impl VlanPlan {
         let parent = shown(pool.parent.as_ref());
         let above = self.pools.get(&parent);
         let inherited = above.and_then(|above| above.domain.clone());
-        // A sheet repeats the domain in each row.
+        // Drop a domain that the pool inherits anyway, because a sheet repeats the domain in each row.
         if row.origin.has_derived_name() && pool.vlan_domain == inherited {
             pool.vlan_domain = None;
         }
@@ -113,7 +117,8 @@ impl VlanPlan {
         let domain = pool.vlan_domain.clone().or(inherited);
         let is_copy = row.origin.export.is_some() || row.origin.terraform.is_some();
         let warning = match (&pool.vlan, requested_id(pool), &domain) {
-            // An earlier release has imported the same table without this column.
+            // The pool exists with this ID but without the field `vlan`, as when an earlier release has imported the
+            // same table. Omit the field, so that the request matches the pool.
             (None | Some(VlanRequest::Id(_)), Some(id), _)
                 if self.without_field.get(&pool.name) == Some(&Some(id)) =>
             {
@@ -154,8 +159,8 @@ impl VlanPlan {
         warnings
     }
 
-    /// Shares or sets aside the ID in a pool's field, label or parameter if another pool of the domain has it. Returns a
-    /// warning if that pool is unrelated.
+    /// If another pool of the domain has the ID in this pool's field, label or parameter, either shares the ID or moves
+    /// it to an annotation. Returns a warning if the other pool is unrelated.
     fn settle_own_id(
         &self,
         pool: &mut PoolCreate,
@@ -164,12 +169,13 @@ impl VlanPlan {
         is_copy: bool,
     ) -> Option<String> {
         let other = self.other_holder(domain, id, &pool.name)?;
-        // The server lets a copy share any ID, so a copy without the field does not gain it.
+        // Request the ID as shared, except for a copy (an exported pool or a Terraform resource) without the field
+        // `vlan`. The server lets a copy share any ID, so it need not gain the field.
         if !is_copy || pool.vlan.is_some() {
             pool.vlan = Some(VlanRequest::Shared(id));
         }
         let parent = self.pools.get(&shown(pool.parent.as_ref()));
-        // The bound ends a cycle of rows.
+        // Walk up the pool's ancestors. `take` ends the walk if the rows' parents form a cycle.
         let mut ancestors =
             successors(parent, |above| self.pools.get(&above.parent)).take(self.pools.len());
         let has_id = |above: &PlacedPool| {
@@ -183,7 +189,8 @@ impl VlanPlan {
             pool.name.clone(),
             format!("pool {other} has VLAN {id} in domain {domain}"),
         );
-        // Setting the ID aside would not help a pool that inherits it anyway.
+        // Let a copy share the ID, and also a pool that inherits the ID: removing the ID from its request would not
+        // help.
         let inherited = parent.and_then(|above| above.vlan.as_ref());
         if is_copy || inherited.is_some_and(|(inherited, _)| *inherited == id) {
             return Some(format!("{taken}; pool {name} shares it"));
@@ -260,7 +267,8 @@ impl VlanPlan {
     }
 }
 
-/// Returns a warning if the label `vlan` is no ID. A domain refuses such a label, so there it is set aside.
+/// Returns a warning if the label `vlan` is not a VLAN ID. A VLAN domain refuses such a label, so in a domain the text
+/// moves to an annotation.
 fn settle_invalid_label(pool: &mut PoolCreate, is_in_domain: bool) -> Option<String> {
     let text = pool
         .labels
@@ -278,7 +286,8 @@ fn settle_invalid_label(pool: &mut PoolCreate, is_in_domain: bool) -> Option<Str
     ))
 }
 
-/// The number that a request asks for: in its field, or else as the files of earlier releases have it.
+/// The VLAN ID that a pool request asks for: in the field `vlan`, or else in the parameter or label `vlan`, as in the
+/// files of earlier releases.
 pub(crate) fn requested_id(pool: &PoolCreate) -> Option<u16> {
     match pool.vlan {
         Some(VlanRequest::Id(id) | VlanRequest::Shared(id)) => Some(id),

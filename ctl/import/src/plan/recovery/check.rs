@@ -1,6 +1,6 @@
-//! Checks the result of a recovery: every address of the evidence must be held or reserved.
+//! Checks the result of a recovery: every address that the files show in use must be held or reserved.
 //!
-//! A real run reads the state again for this, and uses nothing that the plan has concluded.
+//! A real run reads the cluster's state again for this check, and uses nothing that the plan has concluded.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,15 @@ use super::evidence::{Evidence, space_of_evidence};
 use super::report::{RecoveryChange, RecoveryReportRow};
 use crate::inventory::claims::Inventory;
 
-/// One conflict for each piece of evidence with an address that a pool could allocate.
-/// `held` returns the addresses in a block of a pool that are taken, and not in their grace period.
+/// Returns a conflict for each piece of evidence with an address that a pool could still allocate. `held` returns the
+/// addresses in a block of a pool that are taken, and not in their grace period.
 pub(crate) fn find_free_evidence(
     inventory: &Inventory,
     held: impl Fn(&str, Prefix) -> Vec<Range>,
     evidence: &[Evidence],
 ) -> Vec<RecoveryReportRow> {
-    // A child pool is an allocation of its parent, so the free ranges of a space do not overlap.
+    // Collect the free ranges by space and first address. They do not overlap within a space, because a child pool
+    // counts as an allocation of its parent.
     let mut free = BTreeMap::new();
     for (name, pool) in inventory.pools() {
         for cidr in &pool.status.allocated_cidrs {

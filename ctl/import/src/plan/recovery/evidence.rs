@@ -27,11 +27,12 @@ use crate::text::address::AddressSpan;
 #[derive(Debug, Clone)]
 pub(crate) struct Evidence {
     pub(crate) addresses: Range,
-    /// The pool of the first of them, if there is one.
+    /// The pool that contains the first address, if any.
     pub(crate) pool: Option<String>,
-    /// Their space, unless the pool decides it.
+    /// The space of the addresses. If `pool` exists, the pool's space counts instead.
     pub(crate) space: Name,
-    /// They are a range or a mention, which leaves the claims in it as they are.
+    /// Whether the addresses are a range or only mentioned. The existing claims at such addresses count as listed, and
+    /// stay as they are.
     pub(crate) lists_claims: bool,
     pub(crate) is_unpublished: bool,
     /// The normalized MAC addresses of a sighting.
@@ -40,7 +41,8 @@ pub(crate) struct Evidence {
     pub(crate) at: String,
 }
 
-/// The steps that an import of the facts would take, and the evidence of all but the claims that a file states in full.
+/// Returns the steps that an import of the facts would take, and the evidence of the facts. The evidence lacks the
+/// claims that a file states in full, which `record_evidence` adds later.
 pub(super) fn place_facts(
     mut items: Vec<Item>,
     pools: &mut ImportPoolIndex,
@@ -99,7 +101,7 @@ pub(super) fn place_facts(
     (steps, evidence)
 }
 
-/// The addresses that a fact shows in use.
+/// The space and the addresses that a fact shows in use. `None` for a network, a released block or a range claim.
 fn place_of(
     fact: &Fact,
     pools: &ImportPoolIndex,
@@ -120,7 +122,8 @@ fn place_of(
     }
 }
 
-/// Takes the hosts and the narrower ranges of all files out of each range. A sighting only confirms a range that has a holder.
+/// Cuts the hosts and the narrower ranges of all files out of each range. A sighting is not cut out of a range that has
+/// a holder, because it only confirms that range.
 fn divide_ranges(mut facts: Vec<(Name, AddressSpan, &mut Fact)>) {
     let is_host = |fact: &Fact| matches!(fact.subject, Subject::Host(_));
     if facts.iter().all(|(.., fact)| is_host(fact)) {
@@ -189,12 +192,13 @@ fn held_blocks(
     held.into_values().collect()
 }
 
-/// Whether it is an exported block in its grace period.
+/// Whether the claim is an exported block in its grace period.
 pub(crate) fn is_released(claim: &ClaimCreate) -> bool {
     claim.exported.is_some_and(|it| it.phase == Phase::Released)
 }
 
-/// `None` in another tenant's pool, which this tenant's recovery does not open.
+/// The space of a piece of evidence. `None` if it is in another tenant's pool, which this tenant's recovery does not
+/// open.
 pub(crate) fn space_of_evidence<'a>(
     inventory: &'a Inventory,
     one: &'a Evidence,

@@ -1,7 +1,10 @@
-//! Dates exports. Only a later state of the lost cluster's tenant can know what the backup lacks.
+//! Determines whether an export is older or newer than the backup. Only a later export of the same tenant in the lost
+//! cluster can know what the backup lacks.
 //!
-//! 1. Each row has its tenant since 0.5.0, and a stamp since 0.6.0. The console's rows have neither.
-//! 2. Without a stamp, only generations can show an older export. Each change of a claim's name, block or owner starts a higher one.
+//! 1. Each exported row names its tenant since 0.5.0, and has a stamp (cluster, revision and time) since 0.6.0. The web
+//!    console's rows have neither.
+//! 2. Without a stamp, only generations can show that an export is older. Each change of a claim's name, block or owner
+//!    starts a higher generation.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -20,29 +23,32 @@ use crate::facts::{Fact, Item, Subject};
 use crate::inventory::claims::{ClaimSummary, Inventory};
 use crate::plan::step::{ImportStep, RowRef};
 
-/// The state of an export, compared with the restored one.
+/// How the state that an export shows relates to the restored state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ExportAge {
     OfRestoredCluster,
-    /// Of neither the restored cluster nor the lost one, such as another restore of the backup.
+    /// The export is from neither the restored cluster nor the lost one, but for example from another restore of the
+    /// backup.
     OfOtherCluster,
     Older,
-    /// A backup has only the time of its last write, so this export may precede it.
+    /// The export has the backup's own revision. A backup has only the time of its last write, so the export may still
+    /// have been made before the backup.
     Same,
-    /// It has no stamp, or the node is too old to say what it was restored from.
+    /// The export has no stamp, or the node is too old to say what it was restored from.
     Unknown,
     Newer,
 }
 
 impl ExportAge {
-    /// `None` for a fact from no export.
+    /// Returns the age of the export that a fact is from. `None` if the fact is not from an export.
     pub(super) fn of(origin: &Origin, recovery: &TenantRecovery) -> Option<Self> {
         let Some(stamp) = origin.export.as_ref()?.stamp else {
             return Some(Self::Unknown);
         };
         let is_of_restored = match stamp.cluster.zip(recovery.cluster_id) {
             Some((exported, own)) => exported == own,
-            // A restore skips more revisions than the lost cluster can have used.
+            // Without cluster IDs, decide by the revision. A restore skips more revisions than the lost cluster can
+            // have used, so only the restored cluster reaches `restore_revision`.
             None => Some(stamp.revision) >= recovery.restore_revision,
         };
         Some(match recovery.restore {
@@ -93,7 +99,8 @@ pub(super) fn refuse_foreign_exports(
     Ok(())
 }
 
-/// Skips the rows that the restored state supersedes. Returns the pools whose exported claims may lack newer ones.
+/// Skips the rows of exports that are no newer than the restored state. Returns the pools whose exported claims may be
+/// incomplete, each with the age of its export. Fails if the only files are exports older than the backup.
 pub(super) fn drop_outdated_exports(
     items: &mut [Item],
     mut has_others: bool,
@@ -151,7 +158,8 @@ fn newer_claim<'a>(
     location: &RowRef,
     row: &ClaimCreate,
 ) -> Option<&'a ClaimSummary> {
-    // A Terraform state has its own rule, and the others replace no claim.
+    // Skip Terraform states, which `admit_terraform_claim` checks, and other tenants' blocks and range claims, which
+    // replace no claim.
     if location.origin.terraform.is_some()
         || location.origin.is_of_other_tenant
         || row.target == Some(ClaimTarget::ScopeRange)
@@ -160,7 +168,7 @@ fn newer_claim<'a>(
     }
     let (generation, name) = (location.origin.generation?, row.name.as_ref()?);
     let block: Prefix = row.cidr.as_ref()?.parse().ok()?;
-    // A released block does not use its name.
+    // A released block no longer uses its name, so its row does not replace the claim with that name.
     let is_held = row.exported.is_none_or(|it| it.phase != Phase::Released);
     let namesake = inventory.claims.get(name).filter(|_| is_held);
     let named = row.pool.as_ref();
@@ -172,8 +180,8 @@ fn newer_claim<'a>(
     })
 }
 
-/// Skips the rows of each export of which there is a later, unfiltered one. An export that was cut short looks the same, so this
-/// needs the operator's word that the files are complete.
+/// Skips the rows of an export if another file is a later, unfiltered export. A truncated export looks like a complete
+/// one, so call this only if the operator says that the files are complete (`--release-unlisted`).
 pub(super) fn drop_superseded_exports(items: &mut [Item], recovery: &TenantRecovery) {
     let dated = |item: &Item| {
         let fact = item

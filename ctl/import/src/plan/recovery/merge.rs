@@ -1,8 +1,9 @@
 //! Merges the rows that several files have for the holder of one block.
 //!
-//! 1. A copy of a claim has ended if another file has a newer one with its name or its addresses. Generations order them, and then
-//!    the revisions of exports.
-//! 2. Rows that name the same holder add up. If nothing dates two rows that contradict each other, the operator decides.
+//! 1. A copy of a claim, from an export or a Terraform state, has ended if another file has a newer copy with the same
+//!    name or addresses. Copies are ordered by generation, and then by the revision of their export.
+//! 2. Rows that name the same holder are combined. If two rows contradict each other and neither is known to be newer,
+//!    the operator decides.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -26,11 +27,12 @@ use crate::text::sanitize_names::is_same_host;
 /// Why a row is not applied by itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Another row has all that still holds of it.
+    /// The row is merged into another row, which has everything that is still true of it.
     Merged,
-    /// Its claim has ended, as this note explains.
+    /// The row's claim has ended. The text is the note that explains why.
     Ended(String),
-    /// It was merged, and has replaced values of the other row, as this warning says.
+    /// The row is merged into another row, and has replaced some of that row's values. The text is the warning about
+    /// that.
     Overrides(String),
     Conflict(String),
 }
@@ -39,14 +41,16 @@ struct HolderRow<'a> {
     location: &'a RowRef,
     claim: &'a mut ClaimCreate,
     verdict: &'a mut Option<Verdict>,
-    /// The space, or else the pool if that is unknown.
+    /// The scope within which blocks can collide: the row's space, or the name of its pool if the space is unknown.
     domain: Result<&'a Name, String>,
     block: Prefix,
-    /// Set if it can be compared with the others.
+    /// The claim's generation. `None` if the row has none, or is from another cluster, whose generations are not
+    /// comparable.
     generation: Option<u64>,
 }
 
-/// One verdict for each step. The claims that know the most come first.
+/// Merges the rows, and returns a verdict for each step, or `None` for a step that is applied by itself. `steps` must
+/// have the claims that know the most first.
 pub(super) fn merge_rows(
     steps: &mut [ImportStep],
     index: &ImportPoolIndex,
@@ -106,7 +110,7 @@ fn end_older_copies(rows: &mut [HolderRow<'_>]) {
     let mut dated: Vec<usize> = (0..rows.len())
         .filter(|at| rows[*at].generation.is_some())
         .collect();
-    // A block comes before those in it.
+    // Sort so that each block comes before the blocks inside it.
     dated.sort_by_key(|at| (&rows[*at].domain, rows[*at].block));
     let (mut around, mut by_name, mut ended) = (
         Vec::new(),
@@ -121,7 +125,7 @@ fn end_older_copies(rows: &mut [HolderRow<'_>]) {
         });
         let mut rivals = around.clone();
         around.push(at);
-        // A released block does not use its name.
+        // A released block no longer uses its name, so it does not compete with other rows of that name.
         if !is_released(row.claim) {
             let namesakes = by_name.entry(&row.location.name).or_default();
             rivals.extend(&*namesakes);
@@ -138,7 +142,8 @@ fn end_older_copies(rows: &mut [HolderRow<'_>]) {
             }
         }
     }
-    // The newest copy with details comes last.
+    // An export of allocations takes its labels, annotations and description from an older copy. Sort those copies so
+    // that the newest is applied last, and wins.
     heirs.retain(|(_, old)| !rows[*old].location.origin.lacks_details());
     heirs.sort_by_key(|(_, old)| {
         (
@@ -167,7 +172,8 @@ fn merge_holders(mut rows: Vec<HolderRow<'_>>, inventory: &Inventory) {
     for same in
         rows.chunk_by_mut(|one, other| (&one.domain, one.block) == (&other.domain, other.block))
     {
-        // Of two forms of a name, that of the backup counts, and else any before none.
+        // Among rows without a generation, put the row with the backup's name for the claim first, and unnamed rows
+        // last. The first row's name wins.
         same.sort_by_key(|it| {
             it.is_undated().then(|| {
                 (
@@ -219,14 +225,16 @@ impl HolderRow<'_> {
         self.location.origin.generation.is_none()
     }
 
-    /// The rows of one export are of one state, so their collision is a mistake.
+    /// Whether this row is a newer copy than `other`. Rows of the same file never are: they show one state, so their
+    /// collision is a mistake.
     fn is_newer_than(&self, other: &Self) -> bool {
         let stamps = self
             .location
             .origin
             .stamp()
             .zip(other.location.origin.stamp());
-        // Within a generation, only the details change.
+        // Within a generation, only details such as labels change. So a later revision counts only if this row has
+        // those details.
         let stamps = stamps.filter(|_| !self.location.origin.lacks_details());
         let by_revision = stamps.map_or(Ordering::Equal, |(own, other)| {
             own.revision.cmp(&other.revision)
@@ -254,7 +262,8 @@ impl HolderRow<'_> {
         ))
     }
 
-    /// Its value that another row for the block contradicts.
+    /// Describes a value of this row that `other`, a row for the same block, contradicts, such as "the owner x". `None`
+    /// if the rows agree.
     fn contradiction(&self, other: &Self) -> Option<String> {
         let means = |row: &RowRef, name: &str| {
             let is_other_form = is_same_host(name, &row.name) || is_same_host(&row.name, name);
@@ -281,7 +290,8 @@ impl HolderRow<'_> {
         }
     }
 
-    /// Nothing dates the settings of a state. They count, because Terraform would restore them.
+    /// Overrides this row's labels and description with those of a Terraform resource, and returns a warning if that
+    /// changes any. It is unknown which are newer, but Terraform would restore its own values anyway.
     fn take_settings_of(&mut self, resource: &Self) -> Option<Verdict> {
         let (own, stated) = (&mut *self.claim, &*resource.claim);
         if own.name != stated.name || self.location.origin.terraform.is_some() {
@@ -296,7 +306,8 @@ impl HolderRow<'_> {
         (*own != before).then(|| Verdict::Overrides(format!("warning: {at}: its labels or description differ from {export}; those of the state count")))
     }
 
-    /// A copy of a claim is complete, so it gains only what a DNS or DHCP server needs.
+    /// Fills the gaps in this row's claim from another row. A full copy of a claim lacks nothing, so it gains only the
+    /// MAC address and DNS name that a DNS or DHCP server needs.
     fn fill_from(&mut self, other: &ClaimCreate) {
         let (is_partial, claim) = (
             self.is_undated() || self.location.origin.lacks_details(),
@@ -325,7 +336,8 @@ impl HolderRow<'_> {
     }
 }
 
-/// A sheet derives the label from a name with a domain, which says nothing new.
+/// The claim's DNS name, unless it equals the claim's name. A sheet derives the label `dns-name` from any name with a
+/// domain, so such a label says nothing new.
 pub(super) fn stated_dns_name(claim: &ClaimCreate) -> Option<String> {
     labelled_dns_name(&claim.labels).filter(|it| {
         claim

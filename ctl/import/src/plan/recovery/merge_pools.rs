@@ -14,8 +14,9 @@ use crate::inventory::dhcp_ranges::leased_ranges;
 use crate::plan::step::{ImportStep, RowRef};
 use crate::plan::vlans::requested_id;
 
-/// Puts the row that knows the most about a pool first: the newest export, then a state, then a table. It gains what the others
-/// reserve. Returns for each step whether it was merged into another.
+/// Merges the rows about each pool into the row that knows the most: the newest export, else a Terraform state, else a
+/// table. That row moves to the front, and gains what the other rows reserve. Returns for each step whether it was
+/// merged into another.
 pub(super) fn merge_pools(
     steps: &mut [ImportStep],
     inventory: &Inventory,
@@ -64,7 +65,8 @@ pub(super) fn merge_pools(
                     continue;
                 }
                 add_reserved(first, other);
-                // An existing pool gets the settings of its resource, too.
+                // Keep the Terraform resource of an existing pool as a step of its own, so that the pool gets the
+                // resource's settings too.
                 if location.origin.terraform.is_some() && inventory.pools().contains_key(&name) {
                     resources.push(other);
                     continue;
@@ -81,7 +83,7 @@ pub(super) fn merge_pools(
 }
 
 fn add_reserved(pool: &mut PoolCreate, other: &PoolCreate) {
-    // A CSV export omits the lengths that equal their defaults.
+    // Take missing prefix lengths from the other row, because a CSV export omits the lengths that equal their defaults.
     pool.min_prefix_length = pool.min_prefix_length.or(other.min_prefix_length);
     pool.max_prefix_length = pool.max_prefix_length.or(other.max_prefix_length);
     pool.default_prefix_length = pool.default_prefix_length.or(other.default_prefix_length);

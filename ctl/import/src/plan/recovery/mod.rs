@@ -51,12 +51,13 @@ pub(crate) struct Restored {
 
 struct MergedRows {
     steps: Vec<ImportStep>,
-    /// One for each step.
+    /// The verdict for each of `steps`. `None` for a step that is applied by itself.
     verdicts: Vec<Option<Verdict>>,
     evidence: Vec<Evidence>,
 }
 
-/// `restored` loses the pools that an export replaces.
+/// Plans the recovery of a tenant from the facts of all files. Removes the pools that an export replaces from
+/// `restored`.
 pub(crate) fn plan_recovery<'a>(
     mut items: Vec<Item>,
     servers: ServerFacts,
@@ -70,7 +71,8 @@ pub(crate) fn plan_recovery<'a>(
     if flags.release_unlisted {
         exports::drop_superseded_exports(&mut items, recovery);
     }
-    // Facts that do not name their pools are placed again if an export replaces any.
+    // Keep a copy of the facts if exports are mixed with other files. If an export replaces pools, the facts that do
+    // not name their pools must be placed again.
     let is_exported = |it: &Fact| it.origin.export.is_some();
     let mut facts = items.iter().filter_map(Item::fact);
     let is_mixed =
@@ -143,7 +145,8 @@ impl Restored {
     }
 }
 
-/// The backup's pools that an export contradicts. They are deleted, and created from it.
+/// Returns the backup's pools that an export contradicts. The recovery deletes them, and creates them again from the
+/// export.
 fn pools_to_replace<'a>(
     steps: impl Iterator<Item = &'a ImportStep>,
     inventory: &Inventory,
@@ -164,7 +167,8 @@ fn pools_to_replace<'a>(
             _ => {}
         }
     }
-    // The claims of a deleted pool come from the files alone.
+    // Replace no pool without an export of the claims, because the claims of a deleted pool can come only from the
+    // files.
     if claims.iter().all(|claim| claim.exported.is_none()) {
         return Vec::new();
     }

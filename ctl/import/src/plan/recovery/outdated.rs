@@ -13,8 +13,8 @@ use super::reserved::is_typed_export;
 use crate::inventory::claims::Inventory;
 use crate::inventory::dhcp_ranges::leased_ranges;
 
-/// The fields that decide where a pool and its gateways lie. An edit would not restore them exactly. `reserved`
-/// restores the last two.
+/// The fields that decide where a pool and its gateways lie. `pool_settings_patch` leaves them out, because an edit
+/// would not restore them exactly. The module `reserved` restores `exclude` and `dhcpRanges`.
 const POOL_LAYOUT_FIELDS: [&str; 14] = [
     "name",
     "space",
@@ -32,9 +32,11 @@ const POOL_LAYOUT_FIELDS: [&str; 14] = [
     "dhcpRanges",
 ];
 
-/// The first respect in which the layout of an exported pool differs from the backup's.
+/// Names the first part of the layout, such as "parent", in which an exported pool differs from the backup's pool.
+/// `None` if the layouts are equal.
 pub(crate) fn layout_difference(known: &Pool, row: &PoolCreate) -> Option<&'static str> {
-    // An export of 0.3.0 has no rules.
+    // An export of 0.3.0 lacks the rules that child pools inherit (`gatewayRule` and `flat`), so compare them only if
+    // the row has them.
     let has_rules = row.resolved_cidrs.iter().any(|it| it.flat.is_some());
     let same_rules = || {
         known
@@ -82,13 +84,14 @@ pub(crate) fn layout_difference(known: &Pool, row: &PoolCreate) -> Option<&'stat
         .map(|(field, _)| field)
 }
 
-/// The blocks with their subnets and gateways.
+/// Returns each block with its subnet and gateway, as a set for comparisons.
 pub(crate) fn networks(cidrs: &[ResolvedCidr]) -> BTreeSet<(Prefix, Prefix, Option<Address>)> {
     let all = cidrs.iter();
     all.map(|it| (it.cidr.0, it.subnet.0, it.gateway)).collect()
 }
 
-/// What to do about such a difference. `was_asked`: `--release-unlisted` is set, and has not replaced the pool.
+/// Returns the conflict message for a pool whose layout differs from its export in `field`. `was_asked` is true if
+/// `--release-unlisted` is set and still has not replaced the pool.
 pub(crate) fn layout_conflict_advice(field: &str, was_asked: bool) -> String {
     let other_way = if was_asked {
         ". Replacing the pool needs the export of the claims, and no pod, Node or recovered claim in the pool"
@@ -98,7 +101,7 @@ pub(crate) fn layout_conflict_advice(field: &str, was_asked: bool) -> String {
     format!("the backup's pool differs in its {field}; repeat that change{other_way}")
 }
 
-/// The merge patch that gives a pool the other settings of its export.
+/// The merge patch that gives a pool the settings of its export, except for the layout fields.
 pub(crate) fn pool_settings_patch(known: &Pool, row: &PoolCreate) -> Map<String, Value> {
     let [before, after] =
         [serde_json::to_value(known), serde_json::to_value(row)].map(|document| {
@@ -122,12 +125,12 @@ pub(crate) fn pool_settings_patch(known: &Pool, row: &PoolCreate) -> Map<String,
             fields
         });
     let mut patch = PoolCreate::FIELDS.patch(&before, &after);
-    // An older `ipamctl` omits the fields of state version 6.
+    // An older `ipamctl` omits the fields of state version 6 from its exports, so their absence must not reset them.
     if !is_typed_export(row) {
         patch.retain(|field, value| field != "returnByName" || !value.is_null());
         return patch;
     }
-    // A CSV export omits the lengths that equal their defaults.
+    // A CSV export omits the prefix lengths that equal their defaults, so do not remove such a length from the pool.
     let bits = Some(known.status.family.bits());
     let widest = known
         .status
@@ -147,7 +150,8 @@ pub(crate) fn pool_settings_patch(known: &Pool, row: &PoolCreate) -> Map<String,
             patch.remove(field);
         }
     }
-    // Removing a legacy key would also remove a manager that the patch does not state.
+    // State the manager also if labels or annotations change, because removing a legacy key would remove a manager that
+    // the patch does not state.
     let changes_keys = patch.contains_key("labels") || patch.contains_key("annotations");
     if known.status.manager != row.manager || (changes_keys && row.manager.is_some()) {
         patch.insert("manager".to_owned(), json!(row.manager));

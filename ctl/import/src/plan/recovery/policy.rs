@@ -16,13 +16,13 @@ use crate::inventory::pools::routers_of;
 #[derive(Debug, Clone)]
 pub(crate) struct Refusal {
     pub(crate) detail: String,
-    /// The addresses in its way.
+    /// The taken or reserved addresses that caused the refusal, if any.
     pub(crate) taken: Option<Range>,
-    /// Why the pool reserves those, if it does.
+    /// The `reservedAs` of the addresses in `taken`, such as `Gateway`, if the pool reserves them.
     pub(crate) reserved_as: Option<String>,
 }
 
-/// Addresses, with the `reservedAs` of their allocations.
+/// The ranges that a pool reserves, each with the `reservedAs` of its allocation.
 pub(crate) type Reserved = Vec<(Range, &'static str)>;
 
 impl Refusal {
@@ -44,7 +44,8 @@ impl Refusal {
     }
 }
 
-/// The addresses that a pool reserves, the strongest reason first. `routers` are those that the pools around it name.
+/// The addresses that a pool reserves, the strongest reason first. `routers` are the gateways and next hops of the
+/// pool's ancestors.
 pub(crate) fn reserved_ranges(pool: &Pool, routers: impl Iterator<Item = Address>) -> Reserved {
     let mut all = Reserved::new();
     all.extend(
@@ -76,7 +77,7 @@ pub(crate) fn reserved_ranges(pool: &Pool, routers: impl Iterator<Item = Address
     all
 }
 
-/// A pool of wider blocks reserves none.
+/// The gateways and next hops that a pool reserves. Only a pool that allocates single addresses reserves them.
 pub(crate) fn reserved_routers(pool: &Pool) -> impl Iterator<Item = Address> {
     routers_of(pool)
         .filter(|_| pool.status.default_prefix_length == Some(pool.status.family.bits()))
@@ -108,7 +109,7 @@ fn end_reservations(pool: &Pool, block: Prefix) -> impl Iterator<Item = Range> {
         })
 }
 
-/// Why the pool would refuse a claim of this block.
+/// Predicts why the pool would refuse a claim of this block. `None` if the pool's rules allow the claim.
 pub(crate) fn refusal_by_policy(
     pool: &Pool,
     reserved: &Reserved,

@@ -26,7 +26,7 @@ pub(crate) enum RecoveryChange {
     Conflict,
 }
 
-/// One line of the report.
+/// A line of the recovery's report.
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RecoveryReportRow {

@@ -8,10 +8,12 @@ use api::views::{FormerAddresses, Pool};
 use ipam_types::command::FormerUse;
 use serde_json::json;
 
-/// Deadlines are converted between two clocks, so equal ones can differ slightly.
+/// How far two deadlines of a former address may differ and still count as equal. Deadlines are converted between two
+/// clocks, so equal deadlines can differ slightly.
 const DEADLINE_TOLERANCE_MS: u64 = 1_000;
 
-/// Whether the row is an export with the fields of state version 6. In any other row, their absence means nothing.
+/// Whether the row is an export with the fields of state version 6, such as `formerAddresses`. In any other row, the
+/// absence of those fields means nothing.
 pub(crate) fn is_typed_export(row: &PoolCreate) -> bool {
     !row.resolved_cidrs.is_empty() && row.former_addresses.is_some()
 }
@@ -63,7 +65,8 @@ fn build_patch(
     {
         patch.insert("dhcpRanges".to_owned(), json!(row.dhcp_ranges));
     }
-    // Without this field, a closed pool would read the reasons of new exclusions.
+    // Send `formerAddresses` with every non-empty patch. Without it, a closed pool would infer former addresses from
+    // the reasons of new exclusions.
     if let Some(former) = former.filter(|it| !patch.is_empty() || !has_former_addresses(known, it))
     {
         patch.insert("formerAddresses".to_owned(), json!(former));
@@ -71,7 +74,8 @@ fn build_patch(
     patch
 }
 
-/// Whether the pool has just these former addresses. A restore postpones deadlines, so later ones count as equal.
+/// Whether the pool has exactly the `wanted` former addresses. A restore postpones deadlines, so a later deadline
+/// counts as equal.
 fn has_former_addresses(pool: &Pool, wanted: &[FormerAddresses]) -> bool {
     let present = pool.status.former_addresses.as_deref().unwrap_or_default();
     let is_same = |has: &FormerAddresses, wanted: &FormerAddresses| {
@@ -87,7 +91,8 @@ fn has_former_addresses(pool: &Pool, wanted: &[FormerAddresses]) -> bool {
             .all(|one| present.iter().any(|has| is_same(has, one)))
 }
 
-/// The parts of an entry that the stated ones do not replace. A former gateway can lie in a former range.
+/// Returns the parts of the former addresses `one` that no `stated` entry covers. DHCP ranges and other entries are
+/// compared separately, because a former gateway can lie in a former range.
 fn unstated_parts(one: &FormerAddresses, stated: &[FormerAddresses]) -> Vec<FormerAddresses> {
     let is_range = |it: &FormerAddresses| it.was == FormerUse::DhcpRange.as_str();
     let holes = stated

@@ -1,4 +1,5 @@
-//! Adds the servers' files to the facts of a recovery. It edits no pool or claim for them, so it names what else differs.
+//! Adds the files of DNS and DHCP servers to the facts of a recovery. A recovery edits no existing pool or claim for
+//! these files, and only warns of the settings that differ.
 
 use std::collections::BTreeMap;
 use std::mem::take;
@@ -18,7 +19,8 @@ use crate::inventory::pools::is_host_address;
 use crate::plan::options::PlanOptions;
 use crate::plan::settings::{RANGES_FIELD, Setting, differing_settings};
 
-/// More addresses are missing from a range because it was changed, not because hosts have them.
+/// Maximum number of addresses that a published DHCP range may lack and that are taken for fixed hosts. If more are
+/// missing, the range itself was changed.
 const GAP_ADDRESSES_MAX: usize = 1_024;
 
 pub(super) fn add_server_facts(
@@ -53,7 +55,8 @@ pub(super) fn add_server_facts(
         });
         let claims: Vec<&ClaimSummary> = claims.collect();
         servers.compare_hosts_with_backup(&pools, &claims);
-        // An export restores the ranges and settings itself.
+        // Compare the subnets only if no file is an export of pools, because such an export restores the ranges and
+        // settings itself.
         let is_exported_pool =
             |it: &Fact| it.origin.export.is_some() && matches!(it.subject, Subject::Network(_));
         if !items.iter().filter_map(Item::fact).any(is_exported_pool) {
@@ -63,10 +66,10 @@ pub(super) fn add_server_facts(
     items.extend(servers.remarks.drain(..).map(Item::Note));
     let space = &options.space;
     for subnet in &servers.subnets {
-        // Several pools may share a subnet.
+        // The subnet needs a new pool only if no pool has it as its subnet. Several pools may share one subnet.
         let (at, prefix) = (&subnet.at, subnet.prefix);
         let mut is_new = !pools.iter().any(|pool| has_subnet(pool, prefix));
-        // A new pool would end those claims.
+        // Create no pool if another pool has claims in the subnet, because the new pool would end those claims.
         if is_new
             && let Some(held) = pools
                 .iter()
@@ -92,11 +95,12 @@ pub(super) fn add_server_facts(
                 .map(Item::Fact),
         );
     }
-    // Apart, so that an old zone cannot take the name of a published host.
+    // Merge the fixed hosts and the sightings in separate passes. A pass chooses each host's name from all of its
+    // records, so in a single pass an outdated zone file could cost a published host its name.
     for authority in [Authority::FixedHost, Authority::Sighting] {
         for mut host in merge_hosts_if(&servers, |it| servers.authority(it) == authority) {
             items.extend(host.contradictions.drain(..).map(Item::Note));
-            // Its first name may have no domain.
+            // Add a fact for each of the host's other names too, because its first name may lack a domain.
             let others = take(&mut host.other_names)
                 .into_iter()
                 .map(|name| MergedHost {
@@ -116,7 +120,8 @@ pub(super) fn add_server_facts(
 }
 
 impl ServerFacts {
-    /// Fails if the backup lacks a published range: without it, a gap that stands for a fixed host cannot be recognized.
+    /// Warns of the ranges and options that the servers' subnets have and the backup lacks. Fails if the backup lacks a
+    /// published DHCP range, because a gap that stands for a fixed host cannot be recognized without that range.
     fn compare_subnets_with_backup(
         &mut self,
         pools: &[&Pool],
@@ -211,7 +216,8 @@ impl ServerFacts {
                 .first()
                 .filter(|_| !has_name)
                 .map(|it| format!(" --dns-name {it}"));
-            // Another MAC address is a conflict of the recovery.
+            // Suggest the MAC address only if the claim has none. A different MAC address is reported elsewhere, as a
+            // conflict.
             let mac = host
                 .mac
                 .as_ref()
@@ -229,7 +235,8 @@ fn has_subnet(pool: &Pool, subnet: Prefix) -> bool {
     pool.status.cidrs.iter().any(|it| it.subnet.0 == subnet)
 }
 
-/// The addresses that the pools would let the server lease, but the file does not.
+/// The addresses that the pools would let the DHCP server lease, but that the published file leaves out of its ranges.
+/// They stand for fixed hosts.
 fn gap_addresses(subnet: &SubnetFact, pools: &[&Pool]) -> Result<Vec<Address>, String> {
     let leasable = pools.iter().flat_map(|it| &it.status.leasable_ranges);
     let leasable = leasable.filter_map(|it| address_range(it)?.intersection(subnet.prefix.into()));

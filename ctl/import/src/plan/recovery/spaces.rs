@@ -14,7 +14,8 @@ use crate::inventory::agents::format_name_list;
 use crate::inventory::pools::ImportPoolIndex;
 use crate::plan::layout::with_networks;
 
-/// Moves each such fact to the only space that has its addresses. A fact that fits no pool stays in the `default` space.
+/// Moves each fact that names no pool or space to the only space whose pools have its addresses. A fact that fits no
+/// pool stays in the `default` space.
 pub(super) fn choose_spaces(items: &mut Vec<Item>, pools: &ImportPoolIndex, default: &Name) {
     if !pools.searches_all_spaces() {
         return;
@@ -41,7 +42,8 @@ pub(super) fn choose_spaces(items: &mut Vec<Item>, pools: &ImportPoolIndex, defa
             }
         }
     }
-    // The mask or gateway of a refused row changes nothing, and a host's mask creates no pool in another tenant's pool.
+    // Drop the subnets and gateways that a refused row implies. Also drop an implied subnet in another tenant's pool,
+    // because a host's mask must not create a pool there.
     items.retain(|item| {
         let implied = item.fact().filter(|it| it.origin.is_implied);
         !implied.is_some_and(|fact| {
@@ -51,7 +53,8 @@ pub(super) fn choose_spaces(items: &mut Vec<Item>, pools: &ImportPoolIndex, defa
     });
 }
 
-/// Fails if a column `pool` that is not read says where a row belongs, and the row could land elsewhere without it.
+/// Fails if a table has a column `pool` that the import does not read, and a row could end up in another pool than that
+/// column names.
 pub(crate) fn check_unread_pool_cells(
     cells: &[(SourceLine, String)],
     pools: &ImportPoolIndex,
@@ -59,7 +62,8 @@ pub(crate) fn check_unread_pool_cells(
     let own = pools.existing().values();
     let spaces: BTreeSet<_> = own.map(|pool| &pool.status.space).collect();
     let has_choice = spaces.len() > 1 || pools.shared_pools().next().is_some();
-    // The cell need not name an existing pool: it may be mistyped, or the backup may lack the pool.
+    // Count any cell that looks like a pool's name, even if no such pool exists: it may be mistyped, or the backup may
+    // lack the pool.
     let is_name = |text: &str| text.contains(char::is_alphabetic) && Name::new(text).is_ok();
     let decides = |cell: &str| match cell.split_once('/') {
         Some((tenant, pool)) => is_name(tenant) && Name::new(pool).is_ok(),
@@ -88,7 +92,7 @@ pub(crate) fn lacks_space(fact: &Fact, pools: &ImportPoolIndex) -> bool {
     is_unstated && !host.chooses_pool() && origin.export.is_none() && origin.terraform.is_none()
 }
 
-/// Fails with the reason for refusing the fact's row.
+/// Moves a fact to the only space whose pools have its addresses. The error is the reason for refusing the fact's row.
 fn choose_space(fact: &mut Fact, pools: &ImportPoolIndex) -> Result<(), String> {
     match &mut fact.subject {
         Subject::Host(host) => {

@@ -24,7 +24,7 @@ pub(crate) fn prepare_steps(
     refuse_unordered_states(steps)?;
     for step in steps.iter_mut() {
         drop_own_tenant(named_pool(step), tenant);
-        // The backup may give the ID to a pool that has lost it since.
+        // Request the VLAN ID as shared, because in the backup it may belong to a pool that has lost it since.
         if let ImportStep::Pool { pool, .. } = step
             && let Some(VlanRequest::Id(id)) = pool.vlan
         {
@@ -33,7 +33,7 @@ pub(crate) fn prepare_steps(
     }
     rename_host_blocks(steps, inventory);
     follow_aliases(steps);
-    // Of two rows for one claim the first one counts, so those that know more go first.
+    // Sort the rows that know more first, because the first of two rows for one claim wins.
     steps.sort_by_cached_key(|step| {
         let ImportStep::Claim {
             location, claim, ..
@@ -42,7 +42,7 @@ pub(crate) fn prepare_steps(
             return None;
         };
         let origin = &location.origin;
-        // The console writes no annotations.
+        // An export without a tenant may be from the web console, which writes no annotations, so it ranks lower.
         let lacks_tenant = origin.export.as_ref().is_some_and(|it| it.tenant.is_none());
         let of_resource = origin
             .terraform
@@ -64,7 +64,8 @@ pub(crate) fn prepare_steps(
     Ok(())
 }
 
-/// Of several versions of a state, such as `terraform.tfstate` and its backup, only the latest counts.
+/// Skips the rows of all but the latest version of each Terraform state, as when both `terraform.tfstate` and its
+/// backup are given.
 fn skip_older_states(steps: &mut [ImportStep]) {
     let mut latest = BTreeMap::new();
     for resource in steps.iter().filter_map(terraform_resource) {
@@ -84,7 +85,8 @@ fn skip_older_states(steps: &mut [ImportStep]) {
     }
 }
 
-/// The output of `tofu show -json` has no serial, so nothing tells which of two versions is the latest.
+/// Fails if two files have the same Terraform resource and cannot be ordered. The output of `tofu show -json` has no
+/// serial, so nothing tells which version is the latest.
 fn refuse_unordered_states(steps: &[ImportStep]) -> Result<(), CliError> {
     let mut by_marker = BTreeMap::new();
     for step in steps {
@@ -112,7 +114,8 @@ fn refuse_unordered_states(steps: &[ImportStep]) -> Result<(), CliError> {
     Ok(())
 }
 
-/// An older file may name a pool that was split, merged or renamed before a later export of the pools.
+/// Updates the pool names in an older export from the aliases in a later export, because a pool may have been split,
+/// merged or renamed between the two.
 fn follow_aliases(steps: &mut [ImportStep]) {
     let mut aliases = BTreeMap::<String, Vec<_>>::new();
     for step in steps.iter() {
@@ -160,7 +163,8 @@ fn follow_aliases(steps: &mut [ImportStep]) {
     }
 }
 
-/// An agent recovers its host's block under a new name. An export still has the old one.
+/// Gives each exported block of a host (`nodeBlock`) the name that it has in the cluster. A CNI agent recovers its
+/// host's block under a new name, while an export still has the old name.
 fn rename_host_blocks(steps: &mut [ImportStep], inventory: &Inventory) {
     let mut by_place = BTreeMap::new();
     for (name, pool) in inventory

@@ -1,4 +1,5 @@
-//! Says what each file of a recovery counts as.
+//! Describes how a recovery interprets each file: as an export, a Terraform state, or holders, fixed hosts and
+//! sightings.
 
 use std::collections::BTreeMap;
 
@@ -11,19 +12,20 @@ use crate::facts::origin::{Authority, ExportStamp};
 use crate::facts::servers::ServerFacts;
 use crate::facts::{Fact, Item, Subject};
 
-/// A directory of host-local has a file for each address.
+/// Maximum number of files that the summary describes. A directory of the host-local plugin has a file for each
+/// address.
 const FILES_SHOWN_MAX: usize = 100;
 
 #[derive(Debug, Default)]
 struct FileSummary {
-    /// The number of its facts of each kind.
+    /// The number of the file's facts of each kind, such as "holder".
     counts: BTreeMap<&'static str, usize>,
-    /// Files may have been joined.
+    /// The age and stamp of the exports in the file. There can be several, because files may have been concatenated.
     exports: BTreeMap<ExportAge, Option<ExportStamp>>,
     is_state: bool,
 }
 
-/// One line for each file.
+/// Returns a line for each file that says how the recovery interprets it.
 pub(crate) fn describe_files(
     items: &[Item],
     servers: &ServerFacts,

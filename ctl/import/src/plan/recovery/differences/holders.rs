@@ -18,7 +18,7 @@ use crate::plan::recovery::report::{RecoveryChange, describe_replaced_claims};
 use crate::plan::step::{RowRef, is_name_of_row};
 
 impl<'a> RecoveryDiff<'a> {
-    /// Takes a row that describes a claim.
+    /// Compares a row that describes a claim with the restored state, and records the resulting change or conflict.
     pub(crate) fn compare_claim_row(
         &mut self,
         location: &RowRef,
@@ -85,7 +85,7 @@ impl<'a> RecoveryDiff<'a> {
         if location.origin.is_implied && !blocking.is_empty() {
             return self.mark_matched(&blocking);
         }
-        // A row without a name of its own means the claim that has its block.
+        // Choose the claim's name. A row without a name of its own refers to the existing claim that has its block.
         let name = match blocking[..] {
             [held] if is_host_inside_claim(self.inventory, location, block, held) => {
                 return self.record_claim_in_use(held, None);
@@ -96,7 +96,8 @@ impl<'a> RecoveryDiff<'a> {
             {
                 held.name.clone()
             }
-            // The files also list the address of the claim that has this name.
+            // The files also show the address of the existing claim with this name in use. So keep that claim, and
+            // append the row's address to the name.
             _ if location.origin.generation.is_none()
                 && self.mentioned_claims.contains(name.as_str()) =>
             {
@@ -112,7 +113,8 @@ impl<'a> RecoveryDiff<'a> {
         }
     }
 
-    /// Takes a row that names the holder of a block. It replaces the claims that have its block or its name.
+    /// Compares a row that names the holder of a block. The row confirms a matching claim, or replaces the claims that
+    /// have its block or its name.
     fn compare_holder(
         &mut self,
         location: &RowRef,
@@ -160,7 +162,8 @@ impl<'a> RecoveryDiff<'a> {
             }
             blocking.retain(|other| other.name != name);
             blocking.insert(0, held);
-            // In an export, an empty owner means none.
+            // Keep the existing claim's owner if the row has none, except for an exported row, where an empty owner
+            // means that there is no owner.
             if location.origin.generation.is_none() {
                 claim.owner = claim.owner.or_else(|| held.owner.clone());
             }
@@ -201,12 +204,14 @@ impl<'a> RecoveryDiff<'a> {
             .extend(moved.map(|held| (self.lines.len() - 1, held)));
     }
 
-    /// Whether a row replaces its namesake even at the same block and with the same owner.
+    /// Whether a row replaces the existing claim of the same name, even if the block and the owner are the same.
     fn is_superseded(&self, location: &RowRef, claim: &ClaimCreate, held: &ClaimSummary) -> bool {
         let is_closed = self.inventory.is_pool_closed_or_unknown(&held.pool);
-        // The server updates only the backup's claims in place, and only from an export.
+        // The server updates a claim in place only if the claim is from the backup and the row is from an export. Other
+        // changes need a replacement.
         let is_updated = is_closed && held.is_from_backup && claim.exported.is_some();
-        // An export shows that the claim was released and made again, or that its lease was removed.
+        // The row is newer if its export shows that the claim was released and made again, or that its claim lease was
+        // removed.
         let is_newer = held.is_from_backup
             && location.origin.generation.is_some_and(|generation| {
                 generation > held.generation
@@ -223,7 +228,8 @@ impl<'a> RecoveryDiff<'a> {
                 && ((is_closed && (has_other_mac || has_other_name)) || has_other_marker))
     }
 
-    /// Takes an exported block in its grace period. It is no error if a claim has been recovered there.
+    /// Handles an exported block in its grace period. It is not an error if a claim has already been recovered at that
+    /// block.
     fn compare_released_row(
         &mut self,
         location: &RowRef,
@@ -243,7 +249,7 @@ impl<'a> RecoveryDiff<'a> {
         (new.is_export, new.is_implied) = (true, true);
     }
 
-    /// Takes a row that describes a range claim. It holds a pool, so no claim of a block is in its way.
+    /// Compares a row that describes a range claim. A range claim holds a pool, so no ordinary claim can be in its way.
     fn compare_range_row(
         &mut self,
         location: &RowRef,
@@ -269,7 +275,7 @@ impl<'a> RecoveryDiff<'a> {
         new.is_export = true;
     }
 
-    /// Why a file does not win over this claim.
+    /// Returns why the row may not replace the claim `held`, or `None` if it may.
     fn conflict_reason(
         &self,
         location: &RowRef,
@@ -282,7 +288,8 @@ impl<'a> RecoveryDiff<'a> {
                 held.short_description()
             ));
         }
-        // A table would take the marker from a resource's claim.
+        // A Terraform resource recognizes its claim by a marker annotation. If a table's row with another name replaced
+        // that claim, the marker would be lost.
         let is_of_resource = held.marker.is_some()
             && location.origin.generation.is_none()
             && !is_name_of_row(location, &held.name);
@@ -309,7 +316,8 @@ impl<'a> RecoveryDiff<'a> {
     }
 }
 
-/// Whether the row is a user of a larger claim, such as a host in a claimed subnet, and not its successor.
+/// Whether the row only uses a part of the larger claim `held`, like a host in a claimed subnet, and so does not
+/// replace that claim.
 fn is_host_inside_claim(
     inventory: &Inventory,
     location: &RowRef,
@@ -323,7 +331,8 @@ fn is_host_inside_claim(
     held.block != block && held.block.contains(block) && (location.is_unnamed() || is_host)
 }
 
-/// The pool of a row. That of a selector is known only if the cluster has the claim there.
+/// The name of a row's pool. If the row has only a selector, the pool is that of the existing claim with the same name
+/// and block, or else the name is empty.
 fn pool_for_claim_row(
     inventory: &Inventory,
     claim: &ClaimCreate,
@@ -338,7 +347,8 @@ fn pool_for_claim_row(
         .unwrap_or_default()
 }
 
-/// A table cannot say that a claim has no lease. If the backup's lease is out of date, no client renews it, and it frees the address.
+/// Warns if a claim keeps its claim lease from the backup, because a table cannot say that a claim has no lease. If
+/// that lease is out of date, no client renews it, and the address is freed when it expires.
 fn warn_of_kept_lease(
     remarks: &mut Findings<&'static str>,
     location: &RowRef,
@@ -353,7 +363,8 @@ fn warn_of_kept_lease(
     }
 }
 
-/// A row that confirms a claim cannot add a lease to that claim, so the client's renewals would be refused.
+/// Warns if a row states a claim lease for an existing claim that has none. Confirming a claim cannot add a lease, so
+/// the client's renewals would be refused.
 fn warn_of_ignored_lease(
     remarks: &mut Findings<&'static str>,
     location: &RowRef,
@@ -372,7 +383,8 @@ fn is_table_row(location: &RowRef, claim: &ClaimCreate) -> bool {
     location.origin.generation.is_none() && claim.exported.is_none()
 }
 
-/// A row that replaces a router or a fixed host is one too, or its pool would refuse the address.
+/// Marks the claim as a router or as a fixed host in a DHCP range if the claim that it replaces is one. Otherwise the
+/// pool would refuse the address.
 fn inherit_placement(claim: &mut ClaimCreate, block: Prefix, replaced: &[&ClaimSummary]) {
     if let [held] = replaced
         && held.block == block

@@ -16,9 +16,9 @@ pub(super) struct ListedClaim {
     pub(super) block: Prefix,
     pub(super) macs: Vec<String>,
     pub(super) dns_name: Option<String>,
-    /// Its index among the claims to send, unless the cluster has it.
+    /// The claim's index in `RecoveryDiff::claims`, the claims to send. `None` if the cluster already has the claim.
     pub(super) new_claim: Option<usize>,
-    /// Where the row is.
+    /// The file and line of the row.
     pub(super) at: String,
 }
 
@@ -28,9 +28,9 @@ pub(super) struct ListedClaims<'a> {
     inventory: &'a Inventory,
     /// The claims by pool and first address.
     pub(super) blocks: BTreeMap<(String, Address), ListedClaim>,
-    /// The block of each claim name, and where its row is.
+    /// For each claim name: the claim's block, and the file and line of its row.
     pub(super) names: BTreeMap<String, (Prefix, String)>,
-    /// The hosts whose MAC address a table states, with that row.
+    /// The hosts whose MAC address a table states, by pool and block, each with the file and line of that row.
     pub(super) settled_macs: BTreeMap<(String, Prefix), String>,
 }
 
@@ -44,7 +44,8 @@ impl<'a> ListedClaims<'a> {
         }
     }
 
-    /// Records a row. If an earlier row has its block or its name, returns whether the two agree instead.
+    /// Records a row, and returns `None`. If an earlier row has the same block or name, records nothing, and returns
+    /// `Ok` if the two rows agree or the conflict's text if they do not.
     pub(super) fn check_duplicate_row(
         &mut self,
         location: &RowRef,
@@ -97,14 +98,14 @@ impl<'a> ListedClaims<'a> {
         None
     }
 
-    /// Notes that the row for this block has the claim to send with this `index`.
+    /// Records that the listed claim at this block is new, and has this `index` among the claims to send.
     pub(super) fn mark_as_new(&mut self, pool: &str, block: Prefix, index: usize) {
         if let Some(listed) = self.blocks.get_mut(&(pool.to_owned(), block.first())) {
             listed.new_claim = Some(index);
         }
     }
 
-    /// The last row so far that overlaps a block.
+    /// Returns the listed claim that overlaps a block. If several do, returns the claim with the highest address.
     pub(super) fn overlapping(&self, pool: &str, block: Prefix) -> Option<&ListedClaim> {
         let mut up_to = self.blocks.range(..=(pool.to_owned(), block.last()));
         let ((of, _), listed) = up_to.next_back()?;
@@ -125,8 +126,8 @@ impl<'a> ListedClaims<'a> {
         }
     }
 
-    /// The warning if a fixed host has another DNS name than its row. Nothing dates a published file, so that file may be newer
-    /// than the row.
+    /// Returns a warning if a server's file gives a fixed host another DNS name than the host's row does. A published
+    /// file has no date, so it may be newer than the row.
     pub(super) fn other_name_warning(
         &self,
         location: &RowRef,
@@ -144,7 +145,8 @@ impl<'a> ListedClaims<'a> {
         differs.then(|| format!("warning: {}: {} has the DNS name {name}, which its claim {} from {} does not get; check which file is outdated before you publish", location.at(), block.first(), listed.name, listed.at))
     }
 
-    /// A name for a sighting's claim that no other claim has. A DHCP client chooses its own name, so that name must end no claim.
+    /// Returns a name for a sighting's claim that no other claim has. A DHCP client chooses its own host name, so that
+    /// name must not replace another claim.
     pub(super) fn free_name(&self, location: &RowRef, block: Prefix) -> String {
         let mut name = location.name.clone();
         while self.inventory.claims.contains_key(&name)

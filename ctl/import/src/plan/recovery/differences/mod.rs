@@ -36,36 +36,38 @@ use crate::plan::step::RowRef;
 /// A recovery claim to send.
 #[derive(Debug)]
 pub(crate) struct RecoveryClaim {
-    /// Its line of the report.
+    /// The index of the claim's line in the report.
     pub(crate) line: usize,
     pub(crate) claim: ClaimCreate,
-    /// The cluster has a claim of that name, whose other fields it keeps.
+    /// Whether the cluster has a claim of the same name, from which this claim inherits the fields that its row omits.
     pub(crate) is_successor: bool,
-    /// The row is from an export, where no `ttlSeconds` means no lease.
+    /// Whether the row is from an export, where a missing `ttlSeconds` means that the claim has no lease.
     pub(crate) is_export: bool,
-    /// The row only mentions the block, as a gateway or a range. It is no error if the block is taken.
+    /// Whether the row only mentions the block, as a gateway or a range. It is then not an error if the block is taken.
     pub(crate) is_implied: bool,
     pub(crate) location: RowRef,
 }
 
-/// The result of the comparison.
+/// The differences between the files and the restored state, and the requests that resolve them.
 #[derive(Debug)]
 pub(crate) struct RecoveryDiff<'a> {
     pub(crate) inventory: &'a Inventory,
     pub(crate) allocations: &'a Allocations,
     /// The addresses that the files show in use.
     pub(crate) evidence: Vec<Evidence>,
-    /// The claims whose addresses the files name without a row for them. They are in use.
+    /// The names of the claims that have no row, but lie in a range of the files or at an address that they mention.
+    /// These claims count as in use.
     mentioned_claims: BTreeSet<&'a str>,
     recovery: &'a TenantRecovery,
     pub(crate) flags: RecoverFlags,
     /// Messages for the operator.
     pub(crate) notes: Vec<String>,
-    /// Those that many rows may share, by cause.
+    /// Messages that many rows may share, grouped by cause.
     remarks: Findings<&'static str>,
     /// Number of rows that cannot be read.
     pub(crate) unreadable: usize,
-    /// The backup's pools that are deleted first. The inventory lacks them.
+    /// The backup's pools that are deleted first, and then created again from an export. `inventory` already lacks
+    /// them.
     pub(crate) replaced_pools: Vec<Pool>,
 
     pub(crate) lines: Vec<RecoveryReportRow>,
@@ -73,22 +75,25 @@ pub(crate) struct RecoveryDiff<'a> {
     pub(crate) unchanged: u64,
     /// Pools to create, each with its line of the report.
     pub(crate) pools: Vec<(usize, PoolCreate)>,
-    /// Claims that the cluster does not replace by itself: reservations, and those of an earlier run.
+    /// The claims to release before new claims take their place, because the cluster does not replace them by itself:
+    /// reservations, and the claims of an earlier run.
     pub(crate) blockers: Vec<&'a ClaimSummary>,
     /// The backup's reservations in the blocks of the pools to create.
     pub(crate) pool_blockers: Vec<&'a ClaimSummary>,
     pub(crate) claims: Vec<RecoveryClaim>,
     /// Recovery claims for the backup's claims that a row confirms, so that no later recovery claim replaces them.
     pub(crate) confirmations: Vec<ClaimCreate>,
-    /// Merge patches for closed pools, each with its line of the report. They come from exports, and make room for new child pools.
+    /// Merge patches that come from exports and are sent before the new pools, to make room for child pools. Each has
+    /// its line of the report and the name of a closed pool.
     pub(crate) early_edits: Vec<(usize, Name, Value)>,
-    /// Those from other rows. They follow the new pools, which draining or an exclusion would refuse.
+    /// Merge patches from all other rows, each with its line of the report and its pool. They are sent after the new
+    /// pools are created, because draining or an exclusion would refuse those pools.
     pub(crate) edits: Vec<(usize, Name, Value)>,
     /// The exports of the backup's pools whose former addresses are restored exactly, by name.
     pub(crate) exact_pools: BTreeMap<Name, PoolCreate>,
-    /// The rows of sheets whose networks have a pool.
+    /// The rows of sheets whose networks already have a pool, each with the VLAN that it states.
     pub(crate) existing_networks: Vec<(RowRef, StatedVlan)>,
-    /// Rows that take their name from a claim in another pool: the line of the report, and that claim.
+    /// The rows whose name belongs to a claim in another pool, each as its line of the report and that claim.
     moves: Vec<(usize, &'a ClaimSummary)>,
     /// Pools that a row describes. Such a row says nothing about the addresses in use.
     pub(crate) described_pools: BTreeSet<String>,
@@ -96,27 +101,29 @@ pub(crate) struct RecoveryDiff<'a> {
     pub(crate) without_gateway: BTreeSet<String>,
     /// Pools that the files show as shared, or with another tenant's block.
     pub(crate) shared: BTreeSet<String>,
-    /// A pool of the backup differs from its export, and may still be replaced.
+    /// Whether a pool of the backup differs from its export, and a run with `--release-unlisted` could still replace
+    /// it. This run then applies nothing.
     pub(crate) has_replaceable_pool: bool,
     /// The pools in which the files list a claim.
     pub(crate) pools_with_claims: BTreeSet<String>,
     pub(crate) coverage: unlisted::Coverage,
     /// Names of the cluster's claims that a row confirms or replaces.
     matched_claims: BTreeSet<&'a str>,
-    /// Those of them that a row replaces.
+    /// Names of the cluster's claims that a row replaces. A subset of `matched_claims`.
     ended_claims: BTreeSet<&'a str>,
     /// The pools that a Terraform state describes.
     pub(crate) terraform_pools: BTreeSet<String>,
-    /// Pools that are draining in the backup only.
+    /// Pools that are draining in the backup, but not according to their rows.
     pub(crate) no_longer_draining: BTreeSet<String>,
-    /// Pools of the backup to whose controllers a row adds.
+    /// Pools of the backup to which a row adds controllers.
     with_added_controllers: BTreeSet<String>,
     /// The pools whose reserved addresses a row sets, with the DHCP ranges of that row.
     stated_ranges: BTreeMap<String, Vec<Range>>,
-    /// Number of sightings in DHCP ranges that may be no leases.
+    /// Number of sightings in DHCP ranges that got no claim, and are not known to be DHCP leases.
     pub(crate) seen_in_dhcp_ranges: u64,
     listed: ListedClaims<'a>,
-    /// Subnets that the rows' masks suggest and that the cluster has as a part of their parent.
+    /// The subnets that only the masks of rows imply, and that get no pool. Maps the name that each would have had to
+    /// the parent pool that contains it.
     merged: BTreeMap<String, PoolRef>,
 }
 
@@ -170,10 +177,11 @@ impl<'a> RecoveryDiff<'a> {
         }
     }
 
-    /// Ends the comparison. A host name may equal the name of an unrelated claim, so a row ends its namesake in another pool
-    /// only if the files cover that pool, too.
+    /// Ends the comparison with the checks that need all rows. A host name may equal the name of an unrelated claim, so
+    /// a row replaces a claim of the same name in another pool only if the files cover that pool too.
     pub(crate) fn finish(&mut self) {
-        // Children first: each patch is computed from the restored pool, to which an ancestor's edit can add former gateways.
+        // Edit child pools first. Each patch was computed from the restored pool, and an ancestor's edit could add
+        // former gateways to that pool.
         self.early_edits.sort_by_cached_key(|(_, pool, _)| {
             Reverse(self.inventory.pool_and_ancestors(pool.as_str()).count())
         });
@@ -197,7 +205,8 @@ impl<'a> RecoveryDiff<'a> {
         }
     }
 
-    /// Records that the cluster's claim is in use.
+    /// Records that the files show an existing claim in use. If the claim is from the backup and its pool is closed,
+    /// also plans the request that confirms it.
     fn record_claim_in_use(&mut self, held: &'a ClaimSummary, ttl_seconds: Option<u32>) {
         self.unchanged += 1;
         let is_first = self.matched_claims.insert(&held.name);
@@ -262,14 +271,16 @@ impl<'a> RecoveryDiff<'a> {
 }
 
 impl RecoveryClaim {
-    /// Whether the row may replace nothing, but is for the block of a claim that another row ends.
+    /// Whether the row is a sighting or fixed host, which may replace no claim, at a block that an existing claim still
+    /// has. Another row must end that claim first.
     pub(crate) fn displaces_without_authority(&self, inventory: &Inventory) -> bool {
         let pool = shown(self.claim.pool.as_ref());
         let is_claimed = |block: Prefix| !inventory.overlapping(&pool, block).is_empty();
         !self.location.origin.names_holder() && self.location.cidr.parse().is_ok_and(is_claimed)
     }
 
-    /// The refused claim as a router or a fixed host, if that is what its address calls for.
+    /// Returns the refused claim marked as a router or as a fixed host in a DHCP range, if the refusal shows that its
+    /// address needs that mark.
     pub(crate) fn with_placement(
         &self,
         claim: &ClaimCreate,
@@ -298,7 +309,8 @@ impl RecoveryClaim {
         Some(claim)
     }
 
-    /// Whether the refusal shows that the addresses are reserved, and the row asks for no more than that.
+    /// Whether a refusal still satisfies the row: the addresses are already reserved or taken, and the row only needs
+    /// them not to be free.
     pub(crate) fn is_met_by(&self, refusal: &Refusal) -> bool {
         let (origin, reserved_as) = (&self.location.origin, refusal.reserved_as.as_deref());
         let is_covered = self

@@ -11,7 +11,8 @@ use crate::inventory::agents::{pools_of_pods, reason_to_wait_for_hosts};
 use crate::inventory::claims::ClaimSummary;
 
 impl RecoveryDiff<'_> {
-    /// The closed pools that the files concern, each with the reason why it stays closed, if it does. `reports` are the latest.
+    /// Returns the closed pools that the files concern, each with the reason why it stays closed, or `None` if it can
+    /// be opened. `reports` has the latest reports of the CNI agents and controllers.
     pub(crate) fn openings(&self, reports: &TenantRecovery) -> Vec<(&str, Option<String>)> {
         let inventory = self.inventory;
         let (with_other_clients, with_unseen) = (
@@ -33,7 +34,7 @@ impl RecoveryDiff<'_> {
             .chain(doubted)
             .collect();
         pools.retain(|it| !it.is_empty() && self.inventory.is_pool_closed_or_unknown(it));
-        // A row may name a new pool by its former name.
+        // Leave out the aliases of new pools, because a row may refer to a new pool by its former name.
         for alias in self.pools.iter().flat_map(|(_, it)| &it.aliases) {
             pools.remove(&alias.name);
         }
@@ -45,7 +46,8 @@ impl RecoveryDiff<'_> {
         let decided = pools.into_iter().map(|pool| {
             let known = inventory.pools().get(pool);
             let is_listed = self.coverage.has_holders(pool) || self.coverage.is_exported(pool);
-            // A client without evidence may have begun to use other pools after the backup.
+            // A client for which there is no file may have begun to use other pools after the backup. So it also keeps
+            // those pools closed, unless an export or a Terraform state covers them.
             let elsewhere = with_other_clients.values().next().filter(|_| !self.terraform_pools.contains(pool) && !self.coverage.is_exported(pool));
             let reason = if self.flags.keep_closed {
                 Some("--keep-closed was given".to_owned())
@@ -75,10 +77,12 @@ impl RecoveryDiff<'_> {
         decided.collect()
     }
 
-    /// Whether the pool has controllers, and the rows create it or add to those.
+    /// Whether the pool must wait for controllers that could not report on it yet: it is new and has controllers, or
+    /// the rows add controllers to it or to an ancestor.
     fn awaits_new_reports(&self, pool: &str, new_pools: &BTreeMap<&str, &PoolCreate>) -> bool {
         let new_pool = |name: &str| new_pools.get(name).copied();
-        // The bound ends a cycle of rows.
+        // Collect the pool and its ancestors, as far as they are new. `take` ends the walk if the rows' parents form a
+        // cycle.
         let created: Vec<_> =
             iter::successors(new_pool(pool), |row| new_pool(&row.parent.as_ref()?.name))
                 .take(self.pools.len())
@@ -92,7 +96,8 @@ impl RecoveryDiff<'_> {
             })
     }
 
-    /// The pools with a claim whose exact block no file shows, each with one of those. Its client may have made more.
+    /// Returns the pools that have a claim whose exact block no file shows, each with one such claim. The client of
+    /// that claim may have made more claims after the backup.
     fn pools_with_unseen_claims(&self) -> BTreeMap<&str, &ClaimSummary> {
         let seen: BTreeSet<_> = self
             .evidence

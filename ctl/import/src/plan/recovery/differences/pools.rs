@@ -28,7 +28,7 @@ use crate::plan::vlans::requested_id;
 const GATEWAY_UNKNOWN_ANNOTATION: &str = "ipamd/gateway-unknown";
 
 impl RecoveryDiff<'_> {
-    /// Takes a row that describes a pool.
+    /// Compares a row that describes a pool with the restored state, and records the resulting change or conflict.
     pub(crate) fn compare_pool_row(
         &mut self,
         location: &RowRef,
@@ -36,7 +36,8 @@ impl RecoveryDiff<'_> {
         is_merged: bool,
     ) {
         if let Some(parent) = pool.parent.as_ref().filter(|_| location.origin.is_implied) {
-            // A recovery does not move claims into new pools: their holders name the pool that they know.
+            // Create no pool for a subnet that a row only implies, and use its parent instead. A recovery does not move
+            // claims into new pools, because their holders name the pool that they know.
             let parent = self.merged.get(&parent.name).unwrap_or(parent).clone();
             if let Some(id) = requested_id(&pool) {
                 self.notes.push(format!("warning: {}: VLAN {id} is not recorded, since {} gets no pool without a row of its own", location.at(), location.cidr));
@@ -142,7 +143,8 @@ impl RecoveryDiff<'_> {
             .filter_map(|block| block.parse::<Prefix>().ok())
             .flat_map(|block| self.inventory.overlapping(&parent, block))
             .collect();
-        // A complete export has every reservation that still exists.
+        // Release the backup's reservations in the new pool's blocks. They have ended, because a complete export lists
+        // every reservation that still exists.
         if is_export
             && self.is_complete(location)
             && self.inventory.is_pool_closed_or_unknown(&parent)
@@ -161,7 +163,8 @@ impl RecoveryDiff<'_> {
         self.pools.push((self.lines.len() - 1, pool));
     }
 
-    /// Whether the row is said to list everything, and can know that.
+    /// Whether the row's file counts as complete: the operator has said so with `--release-unlisted`, and the file is
+    /// not an export of another cluster.
     fn is_complete(&self, row: &RowRef) -> bool {
         self.flags.release_unlisted && !is_of_other_cluster(&row.origin, self.recovery)
     }
@@ -175,7 +178,8 @@ impl RecoveryDiff<'_> {
             .insert(row.name.clone(), ranges.collect());
     }
 
-    /// A file may predate a controller, so only a complete export of 0.6.0 or later removes one that the pool waits for.
+    /// Sets `controllers` in a pool's patch. Any row can add controllers, but only a complete export of 0.6.0 or later
+    /// removes one that the pool waits for, because other files may predate the controller.
     fn patch_controllers(
         &mut self,
         patch: &mut Map<String, Value>,
@@ -213,7 +217,8 @@ impl RecoveryDiff<'_> {
         };
         self.patch_controllers(&mut patch, location, known, row);
         patch_vlan(&mut patch, location, known, row);
-        // Ending the draining would open the pool before the result is checked.
+        // Take the end of the draining out of the patch, and apply it when the pool is opened. Ending the draining now
+        // would open the pool before the result is checked.
         if !row.drain && patch.remove("drain").is_some() {
             self.no_longer_draining.insert(row.name.clone());
         }
@@ -240,7 +245,8 @@ impl RecoveryDiff<'_> {
             if reserved::is_typed_export(row) {
                 self.exact_pools.insert(known.name.clone(), row.clone());
             } else if patch.contains_key("exclude") {
-                // Without `formerAddresses`, only an empty list removes former gateways.
+                // The export has no `formerAddresses`, so clear `exclude` in an edit of its own first: only an empty
+                // list removes former gateways.
                 self.edits.push((
                     self.lines.len(),
                     known.name.clone(),

@@ -1,8 +1,10 @@
 //! Compares fixed hosts and sightings with the holders of their addresses.
 //!
-//! 1. They come after all other rows, so their holders are those that the recovery leaves.
-//! 2. They confirm a claim of the cluster, and change nothing about it. A new claim gains the DNS name and MAC address that it lacks.
-//! 3. Another MAC address than the claim's is a conflict, unless a table states that of the claim.
+//! 1. Fixed hosts and sightings come after all other rows, so they are compared with the holders that the recovery
+//!    leaves in place.
+//! 2. They confirm an existing claim, and change nothing about it. A new claim gains the DNS name and MAC address that
+//!    it lacks.
+//! 3. A MAC address that differs from the claim's is a conflict, unless a table states the claim's MAC address.
 
 use api::address_range;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL};
@@ -20,7 +22,7 @@ use crate::plan::recovery::report::{RecoveryChange, RecoveryReportRow};
 use crate::plan::step::RowRef;
 
 impl<'a> RecoveryDiff<'a> {
-    /// Adds a claim that its file states in full to the evidence, which has the other facts already.
+    /// Adds a claim that its file states in full to the evidence. `place_facts` has already added all other facts.
     pub(crate) fn record_evidence(
         &mut self,
         location: &RowRef,
@@ -54,10 +56,11 @@ impl<'a> RecoveryDiff<'a> {
             .claim_with_other_mac(pool, block, &labelled_macs(&claim.labels))
             .is_some()
         {
-            // `compare_seen_macs` reports it.
+            // The claim has another MAC address. `compare_seen_macs` reports that later.
             return;
         }
-        // If a holder has only a part of a sighted block, the check of the result reports the rest.
+        // Confirm the claims that overlap the sighted block. If they hold only a part of it, the final check of the
+        // result reports the rest.
         let remaining = self.remaining_claims(pool, block);
         for held in &remaining {
             let is_unconfirmed =
@@ -66,7 +69,8 @@ impl<'a> RecoveryDiff<'a> {
                 self.record_claim_in_use(held, claim.ttl_seconds);
                 continue;
             };
-            // Only its agent can confirm a pod's claim, and frees it if the pod has ended.
+            // Report a conflict instead of confirming a pod's claim. Only the host's CNI agent can confirm that claim,
+            // or release it if the pod has ended.
             self.matched_claims.insert(&held.name);
             let detail = format!(
                 "the pod's claim {} has it, and {host} has not confirmed that; wait for its agent, or release that claim if the pod has ended",
@@ -84,7 +88,8 @@ impl<'a> RecoveryDiff<'a> {
         let is_leasable =
             origin.authority == Authority::Sighting && self.is_in_dhcp_range(pool, block);
         if is_leasable {
-            // It may be of a client that had the address before a fixed host.
+            // Drop the MAC address of a sighting in a DHCP range, and all labels of a DHCP lease. They may belong to a
+            // client that had the address before a fixed host.
             claim
                 .labels
                 .0
@@ -120,7 +125,8 @@ impl<'a> RecoveryDiff<'a> {
         self.add_claim(location, claim, RecoveryChange::Add, String::new());
     }
 
-    /// Adds what a row knows about a host to the new claim that another row has for it.
+    /// Adds the MAC address, DNS name and name from a sighting or fixed host to the new claim that another row has
+    /// planned for the same block, where that claim lacks them.
     fn complete_new_claim(
         &mut self,
         location: &RowRef,
@@ -142,7 +148,8 @@ impl<'a> RecoveryDiff<'a> {
         };
         let new = &mut self.claims[index];
         let origin = &new.location.origin;
-        // A copy of a claim is exact. Only a file that was published after an export can know more, and Terraform would undo that.
+        // Do not add to a Terraform resource's claim, because Terraform would undo that. An exported claim is an exact
+        // copy, so only a fixed host may add to it: a file that was published after the export can know more.
         if origin.terraform.is_some()
             || (origin.generation.is_some() && location.origin.authority == Authority::Sighting)
         {
@@ -227,7 +234,8 @@ impl<'a> RecoveryDiff<'a> {
         Range::from(block).without(ranges).is_empty()
     }
 
-    /// The name and the MAC addresses of the claim for exactly this block, if none of those was seen.
+    /// Returns the name and MAC addresses of the claim for exactly this block, if the claim has MAC addresses and none
+    /// of them is in `seen`.
     fn claim_with_other_mac(
         &self,
         pool: &str,

@@ -18,8 +18,8 @@ const OLDER_STATE_ADVICE: &str =
     "pass the current state, or remove the resource from it with 'tofu state rm'";
 
 impl RecoveryDiff<'_> {
-    /// Corrects the pool of a resource, since a state keeps the configured one after a change of the plan. If the claim has to
-    /// carve its pool again, returns the pool that now has the block.
+    /// Corrects the pool of a resource's claim, because a Terraform state keeps the configured pool after a change of
+    /// the address plan. If the claim has to carve its pool again, returns the pool that currently contains the block.
     pub(crate) fn place_terraform_claim(
         &self,
         location: &RowRef,
@@ -61,7 +61,8 @@ impl RecoveryDiff<'_> {
         }
     }
 
-    /// Whether a resource is compared like any row with a name. Otherwise the cluster has something newer.
+    /// Returns whether a resource's claim should be compared like any other row with a name. Returns `false` if the
+    /// cluster has something newer, and then records a confirmation or a conflict.
     pub(crate) fn admit_terraform_claim(
         &mut self,
         location: &RowRef,
@@ -86,7 +87,8 @@ impl RecoveryDiff<'_> {
                 && marker.is_some()
                 && held.marker.as_ref() == marker
                 && held.block.contains(block)
-                // An earlier run may have had an older state, and the resource would not recognize another owner.
+                // Do not keep a claim with another owner that an earlier run recorded in a closed pool. That run may
+                // have had an older state, and the resource would not recognize that owner.
                 && (held.is_from_backup || held.owner == claim.owner || !self.inventory.is_pool_closed_or_unknown(pool))
         });
         if let Some(held) = own {
@@ -94,7 +96,7 @@ impl RecoveryDiff<'_> {
             return false;
         }
         newer.retain(|held| {
-            // A table may have recovered this very claim, without its marker.
+            // Do not count the same claim as newer if it was recovered from a table, which lacks the resource's marker.
             let is_same = !held.is_from_backup
                 && held.marker.is_none()
                 && held.block == block
@@ -123,7 +125,7 @@ impl RecoveryDiff<'_> {
             self.record_conflict(claim, detail);
             return false;
         }
-        // A state does not have the phase.
+        // A Terraform state lacks the claim's phase, so keep the phase of the existing claim of the same generation.
         if let (Some(status), Some(held)) = (&mut claim.exported, namesake)
             && held.generation == generation
         {
@@ -133,7 +135,8 @@ impl RecoveryDiff<'_> {
     }
 }
 
-/// Why the resource of a pool cannot be applied.
+/// Returns why the Terraform resource of a pool cannot be applied. `None` if it can, or if the row is not from a
+/// Terraform state.
 pub(super) fn terraform_pool_conflict(
     inventory: &Inventory,
     allocations: &Allocations,

@@ -1,7 +1,7 @@
 //! Finds the backup's claims that the files do not list.
 //!
-//! A file speaks only for the claims that it could list: an export for all, a Terraform state for those of its workspace, a table
-//! for those that no workspace has, and fixed hosts and sightings for none.
+//! A file covers only the claims that it could list. An export covers all claims, a Terraform state those of its
+//! workspace, and a table those of no workspace. Fixed hosts and sightings cover no claims.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,23 +23,25 @@ use crate::plan::recovery::report::{RecoveryChange, RecoveryReportRow, unlisted_
 /// Which claims the files are able to list.
 #[derive(Debug, Default)]
 pub(crate) struct Coverage {
-    /// The pools with rows of tables, and those with resources of Terraform states.
+    /// The pools with rows of tables or exports. `state_pools` has the pools with resources of Terraform states.
     table_pools: BTreeSet<String>,
     state_pools: BTreeSet<String>,
     /// The pools that an export describes.
     pub(super) exported_pools: BTreeSet<String>,
     /// The pools of which an export lists a claim.
     pools_with_exported_claims: BTreeSet<String>,
-    /// The workspaces of the states, each with its latest generation.
+    /// The workspaces of the Terraform states, each with the highest generation among its claims.
     workspaces: BTreeMap<String, u64>,
-    /// The pools of the exports that cannot know what the backup lacks.
+    /// The pools whose exported claims may lack those made after the backup, because the export is outdated or of
+    /// another cluster. Each has the age of its export.
     pub(crate) doubts: BTreeMap<String, ExportAge>,
 }
 
 impl Coverage {
     /// Whether a file names the holders in a pool.
     pub(super) fn has_holders(&self, pool: &str) -> bool {
-        // The rows of another cluster hide the clients for which a state does not speak.
+        // A Terraform state is not enough if an export of another cluster has rows in the pool, because those rows hide
+        // the clients that the state does not cover.
         self.table_pools.contains(pool)
             || (self.state_pools.contains(pool)
                 && self.doubts.get(pool) != Some(&ExportAge::OfOtherCluster))
@@ -51,7 +53,7 @@ impl Coverage {
             || (self.exported_pools.contains(pool) && !self.pools_with_exported_claims.is_empty())
     }
 
-    /// Whether a file speaks for a claim.
+    /// Whether any file is of a kind that could list this claim.
     fn is_covered(&self, held: &ClaimSummary) -> bool {
         self.is_exported(&held.pool)
             || match workspace_of(held.marker.as_ref()) {
@@ -60,10 +62,12 @@ impl Coverage {
             }
     }
 
-    /// Whether the files would list an unlisted claim if it still existed. A state may be older than the claim.
+    /// Whether a claim that no file lists must have ended, because the files would list it if it still existed. A
+    /// Terraform state cannot show that for a claim that is newer than all of its own.
     pub(crate) fn has_ended(&self, held: &ClaimSummary) -> bool {
         let latest = self.latest_generation(held);
-        // Beside an outdated export, the other files may list only what that lacks.
+        // If any export is outdated, do not treat the other files as complete: they may list only what that export
+        // lacks.
         let is_listable = self.doubts.is_empty()
             && self.is_covered(held)
             && latest.is_none_or(|it| held.generation <= it);
@@ -95,7 +99,7 @@ fn workspace_of(marker: Option<&String>) -> Option<&str> {
 }
 
 impl<'a> RecoveryDiff<'a> {
-    /// Notes that a row is in a pool, and for which of its claims the row's file speaks.
+    /// Records that a row is in a pool, and which of the pool's claims the row's file covers.
     pub(crate) fn cover_pool(&mut self, origin: &Origin, claim: &ClaimCreate, pool: &str) {
         self.pools_with_claims.insert(pool.to_owned());
         if !origin.names_holder()
@@ -106,7 +110,8 @@ impl<'a> RecoveryDiff<'a> {
             return;
         }
         self.coverage.add_row(origin, claim, pool);
-        // A `SliceIpam` has released blocks too, but is no export.
+        // Record that an export of claims covers the pool. A released block alone does not show that, because a
+        // `SliceIpam` lists released blocks too, and is not an export.
         if claim
             .exported
             .is_some_and(|it| origin.export.is_some() || it.phase != Phase::Released)
@@ -119,7 +124,8 @@ impl<'a> RecoveryDiff<'a> {
         }
     }
 
-    /// Adds the unlisted claims to the report, and returns those to release. That needs every row applied.
+    /// Adds the unlisted claims to the report, and returns those to release. Nothing is released unless
+    /// `--release-unlisted` is set and every row was applied.
     pub(crate) fn report_unlisted(&mut self) -> Vec<&'a ClaimSummary> {
         let (may_release, mut released) = (
             self.flags.release_unlisted && self.failed_count() == 0,
@@ -137,8 +143,9 @@ impl<'a> RecoveryDiff<'a> {
         released
     }
 
-    /// The released blocks to free, and their lines. An export lists each block in its grace period, so the lost cluster had
-    /// reclaimed the others. `current` is from after the release of the unlisted claims.
+    /// Returns the requests that free released blocks, and adds their lines to the report. An export lists every block
+    /// in its grace period, so the lost cluster had reclaimed those that the export lacks. `current` has the
+    /// allocations after the unlisted claims were released.
     pub(crate) fn report_reclaimed(&mut self, current: &Allocations) -> Vec<AllocationReclaim> {
         let just_released: BTreeSet<u64> = self
             .unlisted_claims()
@@ -182,8 +189,8 @@ impl<'a> RecoveryDiff<'a> {
         reclaims
     }
 
-    /// The pools that Terraform uses, and in which no file speaks for some client, each with a claim of that client. It may have
-    /// made more claims since the backup.
+    /// Returns the pools that Terraform uses and that have a client which no file covers, each with a claim of that
+    /// client. The client may have made more claims since the backup.
     pub(crate) fn pools_with_other_clients(&self) -> BTreeMap<&'a str, &'a ClaimSummary> {
         let of_others = self.unlisted_claims().into_iter().filter(|held| {
             held.host.is_none()
@@ -219,7 +226,7 @@ impl<'a> RecoveryDiff<'a> {
                 .any(|it| it.overlaps(held.block.into()))
     }
 
-    /// The backup's reservations that an export lacks, and that stay.
+    /// The backup's reservations that an export lacks, and that the recovery keeps all the same.
     pub(crate) fn kept_reservations(&self) -> impl Iterator<Item = &ClaimSummary> {
         self.unmatched_claims().filter(move |held| {
             held.is_reservation
@@ -235,7 +242,7 @@ impl<'a> RecoveryDiff<'a> {
     }
 }
 
-/// The claims in the ranges of the files, and at the addresses that they mention.
+/// The names of the claims that lie in a range of the files, or at an address that the files mention.
 pub(crate) fn mentioned_claims<'a>(
     inventory: &'a Inventory,
     evidence: &[Evidence],

@@ -1,8 +1,10 @@
 //! Restores the VLANs that were assigned after the backup.
 //!
-//! 1. A pool gets the number that its row states, even if another pool has it: that one may have lost it since.
-//! 2. No ID is chosen.
-//! 3. Only an export or a Terraform state of 0.6.0 or later removes a VLAN, a domain or ranges. Other files may predate these fields.
+//! 1. A pool gets the VLAN ID that its row states, even if another pool has that ID in the backup: the other pool may
+//!    have lost it since.
+//! 2. A recovery never chooses an ID itself.
+//! 3. Only an export or a Terraform state of 0.6.0 or later removes a VLAN, a domain or ranges. Other files may predate
+//!    these fields.
 
 use api::diff::Document;
 use api::requests::PoolCreate;
@@ -21,7 +23,8 @@ use crate::plan::vlans::requested_id;
 const VLAN_FIELDS: [&str; 3] = [KEY, "vlanDomain", "vlanRanges"];
 
 impl RecoveryDiff<'_> {
-    /// Compares the sheets' rows about existing pools. An export or a Terraform state of the same pool takes precedence.
+    /// Compares the VLANs in the sheets' rows with those of the existing pools. An export or a Terraform state of the
+    /// same pool takes precedence.
     pub(super) fn compare_sheet_vlans(&mut self) {
         let inventory = self.inventory;
         for (row, vlan) in std::mem::take(&mut self.existing_networks) {
@@ -69,7 +72,8 @@ impl RecoveryDiff<'_> {
     }
 }
 
-/// An open pool keeps its settings, even if its row has another VLAN.
+/// Returns a warning if the row of an open pool has another VLAN than the pool, because a recovery does not change an
+/// open pool.
 pub(super) fn open_pool_warning(
     location: &RowRef,
     known: &Pool,
@@ -83,7 +87,8 @@ pub(super) fn open_pool_warning(
     })
 }
 
-/// Why a row cannot be applied, if neither it nor the backup has the ID that its pool got.
+/// Returns a conflict if the row asks for a VLAN without stating its ID, and the backup does not have the pool's ID
+/// either.
 pub(super) fn unknown_vlan_conflict(known: Option<&Pool>, row: &PoolCreate) -> Option<String> {
     let request = row.vlan.as_ref()?;
     (requested_id(row).is_none() && known.and_then(own_vlan).is_none()).then(|| {

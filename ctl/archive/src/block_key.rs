@@ -1,7 +1,9 @@
-//! Gives the records of one block the same key, although its pool may have been renamed, split, merged or moved between them.
+//! Gives all records of one block the same key, even if the block's pool was renamed, split, merged or moved between
+//! the records.
 //!
-//! Such changes create no events for claims. The key therefore has no pool name for a claim, and the first pool name for a
-//! child pool. Its space is the one that the block was in before all moves: a move swaps the two spaces for its addresses.
+//! These changes create no events for claims. The key of a claim therefore has no pool name, and the key of a child
+//! pool has the first pool name that the scan saw. The space in a key is the one that the block was in before all
+//! moves. A move is treated as a swap of the two spaces for the moved addresses.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
@@ -13,14 +15,16 @@ use ipam_types::prefix::Prefix;
 use crate::line::{self, LineHeader};
 use crate::record::ArchiveRecord;
 
-/// The number of a record, and its revision if it frees its block. A move frees the block of a child pool in its old space.
+/// A record's sequence number, and its revision if the record frees its block. The revision is needed because the event
+/// with which a move frees a child pool's block still names the old space.
 type RecordPlace = (u64, Option<u64>);
 
-/// The changes of the plan that a scan has seen for one block and its parts.
+/// Computes the keys of allocations, from the changes of the address plan that a scan has seen for the queried block
+/// and its parts.
 #[derive(Debug, Default)]
 pub(crate) struct AllocationKeyResolver {
     moves: Vec<SpaceMove>,
-    /// The key of each child pool that exists, by generation, and the set of those keys.
+    /// The key of each child pool that exists, by generation. `child_keys` is the set of these keys.
     children: HashMap<u64, Vec<u8>>,
     child_keys: HashSet<Vec<u8>>,
 }
@@ -35,7 +39,8 @@ struct SpaceMove {
 }
 
 impl AllocationKeyResolver {
-    /// Notes a line without an allocation, if it reports a move of any part of the block.
+    /// Remembers the move between spaces that `line` reports, if the move affects any part of `block`. Called for lines
+    /// that have no allocation.
     pub(crate) fn record_space_move(&mut self, line: &[u8], is_after: bool, block: Prefix) {
         if memchr::memmem::find(line, b"\"moved\":").is_some()
             && let Some((seq, ArchiveRecord::Event(event))) = ArchiveRecord::parse(line)
@@ -54,13 +59,14 @@ impl AllocationKeyResolver {
         }
     }
 
-    /// Whether one of these records, after the moment, repeats a move that a restored backup lacked.
+    /// Whether a record in `seqs`, after the queried moment, is a recovery's repetition of a move that the restored
+    /// backup lacked.
     pub(crate) fn has_later_recovery_move(&self, seqs: &RangeInclusive<u64>) -> bool {
         let mut moves = self.moves.iter();
         moves.any(|one| one.is_after && one.in_recovery && seqs.contains(&one.seq))
     }
 
-    /// Writes the key of a line's allocation. `None` if the line has none.
+    /// Writes the key of a line's allocation into `key`. Returns `None` if the line has no valid allocation.
     pub(crate) fn write_allocation_key(
         &mut self,
         head: &LineHeader<'_>,
@@ -82,7 +88,8 @@ impl AllocationKeyResolver {
             let generation = line::parse_generation(allocation)?;
             let first = self.children.entry(generation).or_insert_with(|| {
                 let mut first = [key.as_slice(), pool].concat();
-                // A change of the plan can put a pool with the same block between a child and its parent.
+                // A change of the address plan can insert a pool between a child and its parent, with the same block as
+                // the child. Append the generation, so that the two pools get different keys.
                 let is_replanned = head
                     .event
                     .is_some_and(|it| it.starts_allocation && !it.is_of_pool);
@@ -100,7 +107,7 @@ impl AllocationKeyResolver {
         Some(())
     }
 
-    /// The space that the allocation of a record was in at the moment of the lookup.
+    /// Returns the space that a record's allocation was in at the queried moment.
     pub(crate) fn space_at_lookup_time(
         &self,
         record: RecordPlace,

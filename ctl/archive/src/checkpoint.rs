@@ -21,27 +21,30 @@ const CHECKPOINT_FILE_NAME: &str = "checkpoint.json";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Checkpoint {
-    /// The number of the last record, and the file that it is in.
+    /// The sequence number of the last record. `last_file` is the file that contains the record.
     pub(crate) seq: u64,
     pub(crate) last_file: String,
     /// The clusters that the archive has followed; the current one is last.
     pub(crate) cluster_ids: Vec<Hex128>,
-    /// The last event that was archived or reported as missing.
+    /// The revision of the last event that was archived or reported as missing. With `ordinal`, it identifies that
+    /// event.
     pub(crate) revision: u64,
     pub(crate) ordinal: u32,
     /// The archive has every event up to this time.
     pub(crate) until: Option<Time>,
     pub(crate) corrections: Vec<TimeCorrectionRecord>,
-    /// The files written since the last start or snapshot began. A gap clears the list.
+    /// The files written since the last `Start` or `SnapshotBegin` record. `None` after a gap, until the next snapshot
+    /// begins.
     pub(crate) baseline_files: Option<BTreeSet<String>>,
-    /// Whether that snapshot is complete.
+    /// Whether the records in `baseline_files` include every allocation, because they begin with the cluster's first
+    /// event or contain a complete snapshot.
     pub(crate) has_baseline: bool,
-    /// The sizes of the files that this checkpoint covers.
+    /// The size in bytes of each file that this checkpoint covers, by file name.
     pub(crate) sizes: BTreeMap<String, u64>,
 }
 
 impl Checkpoint {
-    /// `None` if there is none, or if it is damaged.
+    /// Reads the checkpoint of the archive in `directory`. Returns `None` if the file is missing or damaged.
     pub(crate) fn load(directory: &Path) -> Result<Option<Self>, CliError> {
         let path = directory.join(CHECKPOINT_FILE_NAME);
         let bytes = match std::fs::read(&path) {
@@ -58,7 +61,7 @@ impl Checkpoint {
         Ok(serde_json::from_slice(&bytes).inspect_err(damaged).ok())
     }
 
-    /// Replaces the file atomically.
+    /// Writes the checkpoint to `directory`, replacing the previous file atomically.
     pub(crate) fn save(&self, directory: &Path) -> Result<(), CliError> {
         let (path, next) = (
             directory.join(CHECKPOINT_FILE_NAME),
@@ -113,7 +116,8 @@ impl Checkpoint {
             }
             ArchiveMarker::SnapshotEnd { .. } => self.has_baseline = self.baseline_files.is_some(),
             ArchiveMarker::TimeCorrected(corrected) => {
-                // A timestamp from a wrong clock does not show the archive's progress.
+                // Forget `until` if it is later than the correction: it came from a wrong clock, and does not show the
+                // archive's progress.
                 self.until = self.until.filter(|until| *until <= corrected.correction.at);
                 self.corrections.push(corrected.clone());
             }

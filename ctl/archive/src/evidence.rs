@@ -1,7 +1,7 @@
 //! Collects the lines of an archive that decide a lookup.
 //!
 //! A block has one holder at a time. So for each block key (see [`crate::block_key`]) only the last event up to the
-//! moment and the first one after it matter, and memory does not grow with the number of events.
+//! queried moment and the first event after that moment matter, and memory does not grow with the number of events.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -18,7 +18,7 @@ use crate::timeline::ArchiveScanCollector;
 /// The memory limit for the lines that a lookup keeps.
 const CACHE_BYTES_MAX: usize = 48 << 20;
 
-/// A line that is kept. Its buffer is used again when a later line replaces it.
+/// An archive line that a lookup keeps as evidence. The buffer is reused when a later line replaces this line.
 #[derive(Debug, Default)]
 pub(crate) struct CachedLine {
     pub(crate) seq: u64,
@@ -26,18 +26,19 @@ pub(crate) struct CachedLine {
     pub(crate) line: Vec<u8>,
 }
 
-/// Identifies one of the lines that are kept for a block in a run.
+/// The role of a line that a lookup keeps. For each block key and each run of consecutive records, the lookup keeps at
+/// most one line of each kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum EvidenceKind {
-    /// The last event up to the moment,
+    /// The last event up to the queried moment.
     LastBefore,
-    /// and the last with which an allocation began.
+    /// The last event up to the queried moment that started an allocation.
     AllocationStart,
-    /// The first event after the moment.
+    /// The first event after the queried moment.
     FirstAfter,
-    /// The first edit after the moment that lacks the values which it replaced.
+    /// The first edit of a claim after the queried moment whose event lacks the values that the edit replaced.
     UnrecordedEdit,
-    /// The first row of a snapshot.
+    /// The first snapshot row for the block.
     Row,
 }
 
@@ -52,12 +53,12 @@ const EVIDENCE_KINDS: [EvidenceKind; 5] = [
 pub(crate) struct LookupCollector<'a> {
     tenant_name: &'a Name,
     block: Prefix,
-    /// Matches the tenant as the owner of a pool, of a holder or of an event.
+    /// Substring searchers that find the queried tenant in a line's `poolTenant` or `tenant` field.
     tenant: [Finder<'static>; 2],
     pub(crate) is_tenant_known: bool,
     pub(crate) keys: AllocationKeyResolver,
     pub(crate) pools: PoolEvents,
-    /// The key of the current line.
+    /// A reused buffer for the block key of the current line.
     key: Vec<u8>,
     run: HashMap<Vec<u8>, [CachedLine; EVIDENCE_KINDS.len()]>,
     pub(crate) lines_by_key: BTreeMap<Vec<u8>, Vec<(EvidenceKind, CachedLine)>>,

@@ -10,18 +10,19 @@ use ctl_core::failure::CliError;
 use ctl_core::output;
 use flate2::read::MultiGzDecoder;
 
-/// Longer than any record. A longer line is passed on in pieces, which count as damaged.
+/// The maximum length of a line, which is more than any record needs. A longer line is passed on in pieces, which count
+/// as damaged.
 const LINE_BYTES_MAX: usize = 4 << 20;
 /// The read buffer size: small enough to fit in the CPU cache.
 const READ_BUFFER_BYTES: usize = 256 << 10;
-/// Compression formats that need an external program, by their magic bytes.
+/// The compression formats that need an external program: each format's magic bytes, and the program's name.
 const DECOMPRESSORS: [(&[u8], &str); 3] = [
     (b"\x28\xb5\x2f\xfd", "zstd"),
     (b"\xfd7zXZ", "xz"),
     (b"BZh", "bzip2"),
 ];
 
-/// The files with records, and their sizes.
+/// Returns the name and size of each file of records in `directory`.
 pub(crate) fn list_archive_files(directory: &Path) -> Result<BTreeMap<String, u64>, CliError> {
     let unreadable = |source| io_failure("read", directory, source);
     let mut files = BTreeMap::new();
@@ -29,7 +30,7 @@ pub(crate) fn list_archive_files(directory: &Path) -> Result<BTreeMap<String, u6
         let entry = entry.map_err(unreadable)?;
         let name = entry.file_name().to_string_lossy().into_owned();
         if name.starts_with(|first: char| first.is_ascii_digit()) && name.contains(".jsonl") {
-            // A file that has vanished meanwhile counts as deleted.
+            // Skip a file whose size cannot be read: it may have been deleted since the directory was listed.
             let size = std::fs::metadata(entry.path()).map(|found| found.len());
             files.extend(size.ok().map(|size| (name, size)));
         }
@@ -43,8 +44,8 @@ pub(crate) fn strip_compression_suffix(name: &str) -> &str {
     &name[..end.unwrap_or(name.len())]
 }
 
-/// Calls back with each line from an offset on, without its line feed, and with whether it had one. A damaged compressed file is
-/// read as far as possible, with a warning.
+/// Calls `each` for every line of a file from `offset` on. `each` gets the line without its line feed, and whether the
+/// line had a line feed. A damaged compressed file is read as far as possible, with a warning.
 pub(crate) fn for_each_line_from_offset(
     path: &Path,
     offset: u64,
@@ -84,7 +85,7 @@ pub(crate) fn for_each_line_from_offset(
     Ok(())
 }
 
-/// Returns the error that ended the reading early.
+/// Calls `each` for every line of `from`. Returns `Ok(Some(error))` if a read error ended the input early.
 fn for_each_line(
     mut from: impl Read,
     each: &mut impl FnMut(&[u8], bool) -> Result<(), CliError>,
@@ -116,7 +117,7 @@ fn for_each_line(
     }
 }
 
-/// "cannot VERB PATH"
+/// Builds the error "cannot VERB PATH" for a failed file operation.
 pub(crate) fn io_failure(verb: &str, path: &Path, source: io::Error) -> CliError {
     let what = format!("cannot {verb} {}", path.display());
     CliError::Local { what, source }

@@ -39,14 +39,15 @@ struct Archiver<'a> {
     client: &'a Client,
     writer: ArchiveWriter,
     summary: ArchiveRunSummary,
-    /// The last warning that was printed.
+    /// The warning in the previous page of events, kept so that a lasting warning is printed only once.
     warning: Option<String>,
 }
 
-/// Archives all events up to now, or until it is interrupted.
+/// Archives all events up to now. With `follow`, keeps archiving until the process is interrupted.
 pub async fn run(context: &Context, directory: &Path, follow: bool) -> Result<(), CliError> {
     let mut archiver = Archiver {
-        // Any node may answer, but never from an older state than the previous answer.
+        // Read linearizably, so that no answer comes from an older state than the previous answer, whichever node gives
+        // it.
         client: &context.client.with_consistency(Consistency::Linearizable),
         writer: ArchiveWriter::open(directory)?,
         summary: ArchiveRunSummary::default(),
@@ -83,7 +84,8 @@ impl Archiver<'_> {
                     output::note("the cluster is reachable again");
                 }
                 Ok(()) => {}
-                // An older node answers only until it is upgraded.
+                // Retry transient failures, and also `NotFound`: it comes from a node that is too old to list events,
+                // and ends when that node is upgraded.
                 Err(failure)
                     if failure.exit_code() == UNAVAILABLE_EXIT_CODE
                         || matches!(failure, CliError::NotFound(_)) =>
@@ -144,7 +146,7 @@ impl Archiver<'_> {
         }
     }
 
-    /// Archives a page that follows `after`. Returns whether the archive has caught up.
+    /// Archives a page of the events that follow the event `after`. Returns whether the archive has caught up.
     fn archive_page(&mut self, page: &mut EventPage, after: EventId) -> Result<bool, CliError> {
         if self.writer.checkpoint.seq == 0 && self.writer.checkpoint.cluster_ids.is_empty() {
             let first = page.restores.first();
@@ -155,7 +157,9 @@ impl Archiver<'_> {
         let restore = self.next_restore(page)?;
         self.record_time_corrections(page)?;
         let present = self.writer.checkpoint.cluster_ids.last().copied();
-        // Up to its backup, a restored cluster has the events of the cluster before.
+        // If there was a restore, archive only the events up to the backup's revision for now: the restored cluster
+        // shares these events with the cluster that the archive follows. If the backup is of another cluster, no events
+        // are shared.
         let last_revision = match restore {
             None => u64::MAX,
             Some((restore, _)) if Some(restore.backup_cluster_id) == present => {
@@ -194,7 +198,8 @@ impl Archiver<'_> {
         Ok(false)
     }
 
-    /// The first restore between the archive's cluster and that of the page, with the cluster that it made.
+    /// Returns the first restore on the way from the archive's cluster to the cluster that sent `page`, and the ID of
+    /// the cluster that the restore created. Returns `None` if the two are the same cluster.
     fn next_restore(&self, page: &EventPage) -> Result<Option<(EventRestore, Hex128)>, CliError> {
         let checkpoint = &self.writer.checkpoint;
         let (known, directory) = (&checkpoint.cluster_ids, self.writer.directory().display());
@@ -251,7 +256,8 @@ impl Archiver<'_> {
         cluster_id: Hex128,
         now: Time,
     ) -> Result<(), CliError> {
-        // If the archive seems to reach beyond the gap, the clocks were wrong at its last run.
+        // Ignore the checkpoint's time if it is later than the end of the gap, because the clocks must then have been
+        // wrong when the archiver last ran.
         let until = self
             .writer
             .checkpoint
@@ -271,7 +277,8 @@ impl Archiver<'_> {
         self.writer.append(&[ArchiveMarker::Gap(gap).into()], now)
     }
 
-    /// Lists all allocations into the archive. Stops early if a gap interrupts it.
+    /// Writes a snapshot of all current allocations to the archive. Stops early if a new gap in the events occurs
+    /// meanwhile.
     async fn write_snapshot(&mut self, mut page: EventPage) -> Result<EventPage, CliError> {
         let cluster_id = page.cluster_id;
         self.writer.append(
@@ -281,7 +288,8 @@ impl Archiver<'_> {
         let (begin_seq, gaps) = (self.writer.checkpoint.seq, self.summary.gaps.len());
         let mut pager = Pager::new(Filter::new());
         while let Some(rows) = pager.next(|it| self.client.history_list(None, it)).await? {
-            // Every change that the rows show is archived before them, so an allocation with a row and no event had none.
+            // Archive the pending events before the snapshot rows, so that every change that a row shows precedes the
+            // row. A reader can then conclude that an allocation with a row and no event did not change.
             page = self.catch_up().await?;
             if self.summary.gaps.len() > gaps {
                 return Ok(page);

@@ -24,22 +24,22 @@ use crate::timeline::{ArchiveScanCollector, scan_archive};
 /// The maximum number of allocations in one result.
 const ROWS_MAX: usize = 1_000_000;
 
-/// Which allocations to list; `None` matches everything.
+/// Selects the allocations to list. A field that is `None` matches every allocation.
 #[derive(Debug, Clone, Default)]
 pub struct HistoryFilter {
-    /// The tenant; all if `None`.
+    /// Lists only the allocations of this tenant, or in its pools. `None` lists those of all tenants.
     pub tenant: Option<Name>,
-    /// Only allocations that overlap this block.
+    /// Lists only the allocations that overlap this block.
     pub cidr: Option<Prefix>,
-    /// Only in this routing domain.
+    /// Lists only the allocations in this space (routing domain).
     pub space: Option<Name>,
-    /// Only of this claim.
+    /// Lists only the allocations of the claim with this name.
     pub claim: Option<Name>,
-    /// Only in this pool.
+    /// Lists only the allocations in this pool.
     pub pool: Option<Name>,
-    /// Only of this owner.
+    /// Lists only the allocations that have this owner.
     pub owner: Option<String>,
-    /// The maximum number of items.
+    /// The maximum number of allocations to list.
     pub limit: Option<u64>,
 }
 
@@ -52,21 +52,21 @@ pub struct HistoryResult {
     /// Whether the list was truncated at the limit.
     #[serde(skip)]
     pub more: bool,
-    /// The start of the archive.
+    /// The earliest time that the archive covers.
     pub history_since: Option<Time>,
-    /// The end of the archive.
+    /// The latest time that the archive covers.
     pub history_until: Option<Time>,
-    /// The periods for which events are missing.
+    /// A description of each period for which events are missing.
     pub gaps: Vec<String>,
 }
 
-/// An allocation.
+/// An allocation in the result of `ipamctl history --archive`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ArchivedAllocation {
     #[serde(flatten)]
     holding: Holding,
-    /// Its end may be among missing events.
+    /// Whether the allocation may have ended during a gap in the archive, so that its end time is unknown.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     end_unknown: bool,
     #[serde(skip)]
@@ -77,7 +77,8 @@ struct HistoryCollector<'a> {
     filter: &'a HistoryFilter,
     /// Substrings that a matching line contains, so that most other lines need not be parsed.
     needles: Vec<Finder<'static>>,
-    /// Keyed by generation. A restore starts a new row for an allocation, because it may have ended in the lost cluster.
+    /// The allocations found so far, keyed by generation and restore time. A restore starts a new row for an
+    /// allocation, because the allocation may have ended in the lost cluster.
     rows: BTreeMap<(u64, Option<Time>), ArchivedAllocation>,
     is_truncated: bool,
 }
@@ -178,7 +179,8 @@ impl<'a> HistoryCollector<'a> {
         }
     }
 
-    /// The row of an allocation, updated with a record; `None` if it is not listed.
+    /// Creates or updates the row of an allocation from record `seq`, and returns the row. Returns `None` if the filter
+    /// or the limit excludes the allocation.
     fn upsert_row(&mut self, seq: u64, held: &LoggedAllocation) -> Option<&mut Holding> {
         if !self.filter.matches(held) {
             return None;
@@ -244,7 +246,8 @@ impl<'a> HistoryCollector<'a> {
         };
         let replaced_by = match event.kind {
             WatchType::PoolBlockRemoved => Some(HoldingChange::PlanChange),
-            // An archive of 0.4.0 does not say whether a growth or a handover follows.
+            // Events archived from version 0.4.0 do not say whether a growth or a handover superseded the claim, so
+            // fall back to `Other`.
             WatchType::ClaimSuperseded => event.part_of.or(Some(HoldingChange::Other)),
             WatchType::Released => event.part_of,
             _ => None,

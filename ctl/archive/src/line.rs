@@ -17,9 +17,10 @@ const ALLOCATION_START_EVENTS: [&[u8]; 6] = [
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct LineHeader<'a> {
     pub(crate) seq: u64,
-    /// Absent in a snapshot's row.
+    /// The leading fields of the event. `None` if the line is a snapshot row.
     pub(crate) event: Option<EventLineHeader>,
-    /// The allocation's block, and the rest of the line from that block on.
+    /// The allocation's block, and the rest of the line from the allocation's `cidr` field on. `None` if the line has
+    /// no allocation.
     pub(crate) block: Option<(Prefix, &'a [u8])>,
 }
 
@@ -31,7 +32,7 @@ pub(crate) struct EventLineHeader {
     /// Whether this record starts an allocation.
     pub(crate) starts_allocation: bool,
     pub(crate) edits_claim: bool,
-    /// Whether it creates, changes or deletes a pool.
+    /// Whether the event creates, changes or deletes a pool.
     pub(crate) is_of_pool: bool,
 }
 
@@ -42,7 +43,8 @@ pub(crate) struct LineHeaderParser {
 }
 
 impl LineHeaderParser {
-    /// `None` unless the line is an event or a snapshot's row exactly as the archiver writes it.
+    /// Parses the leading fields of a line. Returns `None` unless the line is an event or a snapshot row in exactly the
+    /// format that the archiver writes.
     pub(crate) fn parse<'a>(&mut self, line: &'a [u8]) -> Option<LineHeader<'a>> {
         let mut rest = line.strip_suffix(b"}")?;
         let seq = take_number_field(&mut rest, b"{\"seq\":")?;
@@ -75,7 +77,7 @@ impl LineHeaderParser {
         Some(LineHeader { seq, event, block })
     }
 
-    /// `2026-03-01T12:00:00.000Z`
+    /// Parses a timestamp of the exact form `2026-03-01T12:00:00.000Z` into milliseconds since the Unix epoch.
     fn parse_timestamp_ms(&mut self, text: &[u8]) -> Option<u64> {
         let (date, time) = text.split_first_chunk::<10>()?;
         let [
@@ -107,7 +109,7 @@ impl LineHeaderParser {
     }
 }
 
-/// The block, space, pool tenant, pool, tenant and purpose with which an allocation begins.
+/// Parses the first six fields of an allocation's JSON: block, space, pool tenant, pool, tenant and purpose.
 pub(crate) fn parse_allocation_identity(mut allocation: &[u8]) -> Option<[&[u8]; 6]> {
     let rest = &mut allocation;
     Some([
@@ -127,7 +129,8 @@ pub(crate) fn parse_generation(allocation: &[u8]) -> Option<u64> {
     take_number_field(&mut &allocation[start..], GENERATION_JSON_KEY)
 }
 
-/// Whether a key has an object as its value. A label of that name has a string.
+/// Whether `key` occurs in the JSON line with an object as its value. A label with the same name does not match,
+/// because a label's value is a string.
 pub(crate) fn has_object_field(line: &[u8], key: &[u8]) -> bool {
     memchr::memmem::find_iter(line, key)
         .any(|at| line[at + key.len()..].trim_ascii_start().starts_with(b"{"))

@@ -23,21 +23,22 @@ use crate::timeline::{
 /// The lookup request.
 #[derive(Debug, Clone)]
 pub struct LookupRequest {
-    /// The tenant.
+    /// The tenant in whose addresses to look.
     pub tenant: Name,
-    /// The routing domain.
+    /// The space (routing domain) in which to look.
     pub space: Name,
-    /// The address or block.
+    /// The address or block whose holder is wanted.
     pub cidr: Prefix,
-    /// The time or revision.
+    /// The queried moment: a time or a revision.
     pub at: Moment,
 }
 
-/// The lookup result. It matches a cluster's, but has only the holder's labels and description instead of the whole claim.
+/// The result of a lookup in an archive. It has the fields of a cluster's lookup result, but only the holder's labels
+/// and description instead of the whole claim.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LookupResult {
-    /// The same result as a cluster gives.
+    /// The fields that a lookup in a running cluster also returns.
     #[serde(flatten)]
     pub lookup: Lookup,
     /// The holder's labels.
@@ -49,11 +50,11 @@ pub struct LookupResult {
     /// The descriptions of the holders in other spaces, by space.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub elsewhere_descriptions: BTreeMap<Name, String>,
-    /// The end of the archive.
+    /// The latest time that the archive covers.
     pub history_until: Option<Time>,
 }
 
-/// A kept line, parsed.
+/// The parsed form of an archive line that the scan kept as evidence about an allocation.
 #[derive(Debug, Clone)]
 struct AllocationEvidence {
     slot: EvidenceKind,
@@ -65,9 +66,10 @@ struct AllocationEvidence {
     recovery: bool,
     actor: Option<String>,
     allocation: LoggedAllocation,
-    /// The values before this record, if it is an edit.
+    /// The labels and description that the claim had before this record, if the record is an edit.
     replaced: Option<EarlierValues>,
-    /// Why the values at the moment may have been others.
+    /// Why the holder's labels and description may have been different at the queried moment. `None` if they are
+    /// certain.
     values_doubt: Option<&'static str>,
 }
 
@@ -75,11 +77,13 @@ struct AllocationEvidence {
 #[derive(Debug)]
 enum BlockHolderVerdict {
     Held(Box<AllocationEvidence>),
-    /// No record shows that it was held.
+    /// No record shows that the block was held at the queried moment.
     NoEvidence,
     Unknown(&'static str),
 }
 
+/// Finds who held the requested address or block at the requested moment, from the archive in `directory`.
+///
 /// # Errors
 /// [`CliError::NotFound`] if the archive does not prove an answer.
 pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult, CliError> {
@@ -125,7 +129,8 @@ pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult,
         };
         let mut verdict = determine_block_holder(&evidence, &position, &timeline, request.at);
         let mut space = &first.space;
-        // A move of a pool does not apply to a parent with the same block, as the parent's own events show.
+        // For a child pool, take the space from the pool's own events. The space derived from the moves can be wrong,
+        // because moving a pool does not move a parent that has the same block.
         if let BlockHolderVerdict::Held(held) = &mut verdict
             && held.allocation.purpose == Purpose::Child
             && let name = pools.name_of_child(&held.allocation, held.seq)
@@ -181,7 +186,7 @@ pub fn lookup(directory: &Path, request: &LookupRequest) -> Result<LookupResult,
     Ok(found)
 }
 
-/// The answer for one space, or why there is none.
+/// Builds the lookup result for one space. The error says why the holder is unknown.
 fn build_lookup_result(
     request: &LookupRequest,
     space: &Name,
@@ -200,18 +205,21 @@ fn build_lookup_result(
         (
             held.allocation.cidr.0.length(),
             !is_child(held),
-            // As in the cluster, a claim in its own pool goes before one in a shared pool.
+            // The last entry becomes the holder. As in the cluster, prefer a claim in the tenant's own pool to a claim
+            // in a shared pool.
             !is_child(held) && held.allocation.pool_tenant == request.tenant,
             held.allocation.generation,
         )
     });
     let holder = around.last().copied();
-    // The contents of another tenant's child pool are not collected, so that pool is the holder.
+    // The tenant's own child pool counts as the holder only of its exact block. Another tenant's child pool also counts
+    // as the holder of the addresses inside it, because the scan does not collect its contents.
     let is_own_child =
         |held: &AllocationEvidence| is_child(held) && held.allocation.tenant == request.tenant;
     let holder =
         holder.filter(|held| !is_own_child(held) || held.allocation.cidr.0 == request.cidr);
-    // A child pool's block may have been held as a whole by a claim in it, which the records have to exclude as well.
+    // Before answering that no claim held the block, check that the records prove it. This also applies if a child pool
+    // held the block, because a claim in that pool may have held all of it.
     if holder.is_none_or(is_child) && inside.is_empty() {
         let doubt = verdicts.iter().find_map(|(_, verdict)| match verdict {
             BlockHolderVerdict::Unknown(reason) => Some(*reason),
@@ -262,8 +270,10 @@ fn build_lookup_result(
     })
 }
 
-/// The pools around the block at the moment, its holder with the pool and the values of that time, and whether one of the pools has
-/// a change that was not recorded.
+/// Returns, as of the queried moment:
+/// - the pools that contained the block
+/// - the block's holder, with the pool name and the values of that time
+/// - whether any of these pools has a change whose values were not recorded.
 fn place_in_pools(
     request: &LookupRequest,
     space: &Name,
@@ -272,7 +282,8 @@ fn place_in_pools(
 ) -> (Vec<PoolRef>, Option<AllocationEvidence>, bool) {
     let allocations: Vec<_> = around.iter().map(|it| &it.allocation).collect();
     let chain = pools.chain(&request.tenant, space, &allocations);
-    // Nested pools can have the same block, and the outer one may be the newer.
+    // Among the holders of the same block, choose the innermost by the chain of pools. The generation does not show the
+    // nesting, because the outer pool may be the newer.
     let is_innermost = |it: &&AllocationEvidence| {
         it.allocation.purpose != Purpose::Child
             || chain.last() == Some(&pools.name_of_child(&it.allocation, it.seq))
@@ -332,8 +343,9 @@ fn determine_block_holder(
         }
         TimelinePosition::Outside(seq, _) => *seq,
     };
-    // A later record has the start time of its allocation, which is valid across missing events. It is not valid across a restore:
-    // the lost cluster may have given the block to another holder.
+    // Look for proof in a later record: it has its allocation's start time, which stays valid across missing events.
+    // The start time proves nothing across a restore, because the lost cluster may have given the block to another
+    // holder.
     let Moment::Time(at_ms) = at else {
         return BlockHolderVerdict::NoEvidence;
     };
@@ -357,7 +369,7 @@ fn determine_block_holder(
         })
 }
 
-/// The moment lies in the segment, directly after record `seq`.
+/// Determines who held a block at the queried moment, which lies in `segment`, directly after record `seq`.
 fn determine_holder_in_segment(
     evidence: &[AllocationEvidence],
     segment: &GaplessSegment,
@@ -385,7 +397,8 @@ fn determine_holder_in_segment(
             .then(|| after.state_before_record(after.kind == Some(WatchType::Reclaimed))),
         (None, None) => inside(EvidenceKind::Row).next().cloned(),
     };
-    // After a restore the state may be wrong until the recovery: it is only believed if nothing contradicts it.
+    // Between a restore and its recovery the cluster's state may be wrong. Trust that state only if neither a later
+    // event of the recovery nor a record of the lost cluster contradicts it.
     let is_recovered_later = after.is_some_and(|after| {
         after.recovery
             && (after.starts_allocation()
@@ -468,7 +481,8 @@ impl AllocationEvidence {
         self.kind.is_some_and(WatchType::begins_allocation)
     }
 
-    /// The allocation at a moment before this record.
+    /// Returns the allocation as it was before this record. `is_released` says whether it had already been released
+    /// then.
     fn state_before_record(&self, is_released: bool) -> Self {
         let mut earlier = self.clone();
         let was_in_use = self.allocation.phase == Phase::InUse

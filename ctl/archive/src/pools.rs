@@ -1,7 +1,8 @@
-//! Finds the pools around a block at the moment of a lookup.
+//! Finds the pools that contained a block at the queried moment of a lookup.
 //!
-//! A change of the plan gives no event to the allocations in a pool, so their records may name the pools of another time. The events
-//! of the pools correct that. A pool without events is as the allocations name it.
+//! A change of the address plan creates no events for the allocations in a pool, so an allocation's record may name the
+//! pool of another time. The pools' own events are used to correct the name. For a pool without events, the
+//! allocations' records are taken as they are.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -16,29 +17,33 @@ use crate::record::ArchiveRecord;
 /// A pool's tenant and name.
 pub(crate) type PoolName = (Name, Name);
 
-/// Pools nest no deeper. The limit ends a cycle in a damaged archive.
+/// The maximum depth to which pools nest. The limit ends the walk if a damaged archive has a cycle of parents.
 const DEPTH_MAX: usize = 16;
 
-/// The events of the pools around one block.
+/// Collects the events of the pools that contain the queried block.
 #[derive(Debug, Default)]
 pub(crate) struct PoolEvents {
     run: usize,
-    /// For each name and run of records, the last event up to the moment (`false`) and the first after it (`true`). Each has its
-    /// number, and the pool on the side of the moment if that contains the block.
+    /// The pool events nearest to the queried moment. The key is the pool's name, `false` for the last event up to the
+    /// moment or `true` for the first event after it, and the index of the run of records. The value is the event's
+    /// sequence number, and the pool's state on the side of the event that faces the moment (`None` if that state does
+    /// not contain the block).
     nearest: BTreeMap<(PoolName, bool, usize), (u64, Option<LoggedPool>)>,
-    /// The pools with a change whose values were not recorded, and the number of the last such event.
+    /// For each pool with a change whose values were not recorded, the sequence number of the last event of that kind.
     unrecorded: BTreeMap<PoolName, u64>,
-    /// The old and the new name in each rename, by the number of its first event, and the rename whose new name is yet to come.
+    /// The old and the new name of each renamed pool, by the sequence number of the rename's first event. `renaming`
+    /// holds a rename whose second event, with the new name, has not been read yet.
     renames: BTreeMap<u64, [PoolName; 2]>,
     renaming: Option<(u64, PoolName)>,
 }
 
-/// The pools around one block at the moment.
+/// The pools that contained the queried block at the queried moment.
 pub(crate) struct PoolsAtMoment<'e> {
     events: &'e PoolEvents,
-    /// The number of the last record up to the moment.
+    /// The sequence number of the last record up to the queried moment.
     moment: u64,
-    /// The pools that have events. Those that did not contain the block are `None`.
+    /// The state at the queried moment of each pool that has events. `None` for a pool that did not contain the block
+    /// then.
     known: BTreeMap<&'e PoolName, Option<&'e LoggedPool>>,
 }
 
@@ -86,7 +91,7 @@ impl PoolEvents {
         self.run += 1;
     }
 
-    /// The pools according to the records of the moment's segment.
+    /// Returns the pools as they were directly after record `moment`, using only the records in `segment`.
     pub(crate) fn at_moment(
         &self,
         segment: &RangeInclusive<u64>,
@@ -110,7 +115,8 @@ impl PoolEvents {
 }
 
 impl PoolsAtMoment<'_> {
-    /// The name at the moment of the child pool in record `seq`.
+    /// Returns the name that the child pool of record `seq` had at the queried moment, by following the renames in
+    /// between.
     pub(crate) fn name_of_child(&self, held: &LoggedAllocation, seq: u64) -> PoolName {
         let (name, moment) = ((held.tenant.clone(), held.holder.clone()), self.moment);
         let step = |name, [from, to]: [&PoolName; 2]| if name == *from { to.clone() } else { name };
@@ -125,7 +131,7 @@ impl PoolsAtMoment<'_> {
         }
     }
 
-    /// Whether a pool has a change without values after record `seq`, or after the moment.
+    /// Whether the pool has a change whose values were not recorded, after record `seq` or after the queried moment.
     pub(crate) fn has_unrecorded_change_after(&self, name: &PoolName, seq: u64) -> bool {
         self.events.unrecorded.get(name) > Some(&seq.min(self.moment))
     }
@@ -134,7 +140,8 @@ impl PoolsAtMoment<'_> {
         *self.known.get(name)?
     }
 
-    /// The pools around the block in a space, root first, down to the last of the allocations that contain the block.
+    /// Returns the pools in `space` that contained the block, root first, down to the last allocation in `around`,
+    /// which lists the allocations that contain the block.
     pub(crate) fn chain(
         &self,
         tenant: &Name,
@@ -160,7 +167,7 @@ impl PoolsAtMoment<'_> {
         let owner = last.as_ref().map_or(tenant, |it| &it.0);
         let start = last.as_ref().filter(|it| parents.contains_key(it));
         let start = start.or_else(|| parents.keys().find(|it| it.0 == *owner));
-        // An inserted pool may have taken the allocation in from its parent.
+        // Descend to the innermost pool, because an inserted pool may have taken over the allocation from its parent.
         let child_of = |pool: &&PoolName| {
             parents
                 .keys()
@@ -173,7 +180,8 @@ impl PoolsAtMoment<'_> {
             .or(last.as_ref());
         let ancestors = std::iter::successors(innermost, |it| parents.get(it)?.as_ref());
         let mut chain: Vec<PoolName> = ancestors.take(DEPTH_MAX).cloned().collect();
-        // A guest knows only the pool in which it has a block.
+        // Of another tenant's pools, show only the pool in which the queried tenant has its block, and hide that pool's
+        // ancestors.
         chain.truncate(
             chain
                 .iter()

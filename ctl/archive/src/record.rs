@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The tolerated clock skew between hosts.
 pub(crate) const CLOCK_SKEW_TOLERANCE_MS: u64 = 10_000;
 
-/// One line, without its number.
+/// The content of one archive line, without its sequence number.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum ArchiveRecord {
@@ -24,7 +24,7 @@ pub(crate) enum ArchiveRecord {
     rename_all_fields = "camelCase"
 )]
 pub(crate) enum ArchiveMarker {
-    /// The first record. The cluster's first event follows, or a gap.
+    /// The first record of an archive. It is followed by the cluster's first event, or by a gap.
     Start {
         cluster_id: Hex128,
     },
@@ -44,20 +44,21 @@ pub(crate) enum ArchiveMarker {
     TimeCorrected(TimeCorrectionRecord),
 }
 
-/// Events are missing.
+/// A period for which the archive lacks events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct EventGap {
     pub(crate) reason: GapReason,
-    /// The archive is complete until this time; absent if the gap is at its beginning.
+    /// The time up to which the archive is complete before the gap. `None` if the archive begins with the gap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) from: Option<Time>,
     pub(crate) from_revision: u64,
-    /// It is complete again from this time and after this event on.
+    /// The time at which the gap ends. The archive is complete again after the event that `revision` and `ordinal`
+    /// identify.
     pub(crate) at: Time,
     pub(crate) revision: u64,
     pub(crate) ordinal: u32,
-    /// The cluster whose events follow.
+    /// The cluster whose events follow the gap.
     pub(crate) cluster_id: Hex128,
 }
 
@@ -75,9 +76,10 @@ pub(crate) enum GapReason {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct TimeCorrectionRecord {
     pub(crate) correction: TimeCorrection,
-    /// It applies to the records before this one.
+    /// The correction applies to the records whose sequence number is lower than this value.
     pub(crate) before_seq: u64,
-    /// The revisions between each pair belong to a lost cluster, and are not corrected.
+    /// For each restore, the backup's revision and the restore's revision. The revisions between the two belong to a
+    /// lost cluster, and are not corrected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) except: Vec<(u64, u64)>,
 }
@@ -90,14 +92,14 @@ struct NumberedRecord<R> {
 }
 
 impl ArchiveRecord {
-    /// Appends the line, with its line feed.
+    /// Appends the record to `into` as a JSON line, with the sequence number `seq` and a line feed.
     pub(crate) fn append_line(&self, seq: u64, into: &mut Vec<u8>) {
         serde_json::to_writer(&mut *into, &NumberedRecord { seq, record: self })
             .expect("records have string keys and no fallible parts");
         into.push(b'\n');
     }
 
-    /// The number and record of a line; `None` if it is damaged.
+    /// Parses a line into its sequence number and record. Returns `None` if the line is damaged.
     pub(crate) fn parse(line: &[u8]) -> Option<(u64, Self)> {
         let line = line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line);
         let NumberedRecord { seq, record } = serde_json::from_slice(line).ok()?;
@@ -124,7 +126,8 @@ impl std::fmt::Display for EventGap {
     }
 }
 
-/// The date of an event after all corrections, which are in the order of their records.
+/// Returns an event's timestamp after all time corrections. `corrections` must be in the order in which they were
+/// archived.
 pub(crate) fn corrected_timestamp_ms(
     corrections: &[TimeCorrectionRecord],
     seq: u64,

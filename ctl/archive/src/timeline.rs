@@ -20,51 +20,57 @@ use crate::record::{
     TimeCorrectionRecord, corrected_timestamp_ms,
 };
 
-/// Bounds the memory for a directory of shuffled or filtered lines.
+/// The maximum number of runs of consecutive records in a scan. It bounds the memory if an archive's lines were
+/// shuffled or filtered.
 const RECORD_RUNS_MAX: usize = 100_000;
 
 /// Receives the events and snapshot rows of a scan.
 pub(crate) trait ArchiveScanCollector {
-    /// `head` has the corrected date. `is_after`: it is an event after the moment.
+    /// Receives one event or snapshot row. `head` has the corrected timestamp. `is_after` is true for an event after
+    /// the queried moment.
     fn collect_line(
         &mut self,
         head: &LineHeader<'_>,
         line: &[u8],
         is_after: bool,
     ) -> Result<(), CliError>;
-    /// Called when the following lines belong to another run.
+    /// Called when a run of consecutive records ends, before the first line of the next run.
     fn end_record_run(&mut self) {}
 }
 
-/// Records with consecutive sequence numbers. *Points* are times, or revisions if the moment is one.
+/// A *run*: records with consecutive sequence numbers. A record's *point* is its time, or its revision if the query is
+/// for a revision.
 #[derive(Debug, Default)]
 struct ContiguousRecordRun {
     first_seq: u64,
     last_seq: u64,
-    /// The gap record that it begins with.
+    /// The gap record with which the run begins, if any.
     gap: Option<EventGap>,
-    /// Its first and last point.
+    /// The run's first and last point (time or revision).
     point_range: Option<(u64, u64)>,
-    /// The first and last time in it.
+    /// The run's first and last timestamp, in milliseconds.
     time_range: Option<(u64, u64)>,
-    /// The last record with a point up to the moment, and the first point after the moment.
+    /// The sequence number of the run's last record up to the queried moment. `first_point_after` is the run's first
+    /// time or revision after that moment.
     last_seq_before: Option<u64>,
     first_point_after: Option<u64>,
-    /// The latest record with which a baseline began that ends in this run.
+    /// The sequence number at which the latest baseline (the archive's start or a snapshot) that ends in this run
+    /// began.
     baseline: Option<u64>,
 }
 
-/// The result of a scan.
+/// The result of scanning an archive: its runs of consecutive records, its time corrections and its end.
 #[derive(Debug)]
 pub(crate) struct ArchiveTimeline {
     moment: Moment,
     runs: Vec<ContiguousRecordRun>,
     corrections: Vec<TimeCorrectionRecord>,
-    /// The point and the time up to which the last run is complete.
+    /// Where the archive ends, according to its checkpoint: the first point (time or revision) that is not covered, and
+    /// the time up to which the archive is complete. `None` if the checkpoint does not match the last record.
     end: Option<(u64, Time)>,
 }
 
-/// A segment, see [`super`].
+/// A range of records with no gap and no missing sequence number. See invariant 4 in [`super`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GaplessSegment {
     pub(crate) seqs: RangeInclusive<u64>,
@@ -72,18 +78,20 @@ pub(crate) struct GaplessSegment {
     pub(crate) follows_restore: bool,
 }
 
-/// Where the moment lies among the records.
+/// Where the queried moment lies among the archive's records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum TimelinePosition {
-    /// In a segment, directly after a record.
+    /// The moment lies in this segment, directly after the record with this sequence number.
     Inside(GaplessSegment, u64),
-    /// Somewhere after a record (0: before the first), among missing ones. The text says why they are missing.
+    /// The moment lies among missing records, somewhere after the record with this sequence number (0 means before the
+    /// first record). The text says why the records are missing.
     Outside(u64, String),
-    /// The records around it carry wrong dates.
+    /// The records around the queried moment have wrong timestamps.
     Misdated,
 }
 
-/// Reads the whole archive once, or twice if its checkpoint lacks a correction of the time.
+/// Scans the whole archive with a collector from `new`. Scans it a second time, with a fresh collector, if the records
+/// contain a time correction that the checkpoint lacks.
 pub(crate) fn scan_archive<C: ArchiveScanCollector>(
     directory: &Path,
     moment: Moment,
@@ -149,7 +157,8 @@ impl ArchiveTimeline {
         }
     }
 
-    /// A later record is dated before the run of this one ends, so the dates of that run are wrong.
+    /// Whether the run that contains record `seq` has wrong timestamps, which shows in a later record that is dated
+    /// before the end of the run.
     pub(crate) fn is_misdated(&self, seq: u64) -> bool {
         let mut runs = self.runs.iter();
         let run = runs.find(|run| (run.first_seq..=run.last_seq).contains(&seq));
@@ -167,7 +176,7 @@ impl ArchiveTimeline {
             .collect()
     }
 
-    /// Why records are missing between the segments.
+    /// Returns a description of each gap between the segments, which says why the records are missing.
     pub(crate) fn describe_gaps(&self) -> Vec<String> {
         let starts = (1..self.runs.len()).filter(|index| !self.continues_previous_run(*index));
         starts
@@ -191,7 +200,7 @@ impl ArchiveTimeline {
         self.end.map(|(_, until)| until).or(last)
     }
 
-    /// The correction that has left the dates around a time uncertain.
+    /// Returns the time correction, if any, that has left the timestamps around `at_ms` uncertain.
     pub(crate) fn clock_correction_affecting(&self, at_ms: u64) -> Option<Correction> {
         let mut corrections = self
             .corrections
@@ -212,7 +221,7 @@ impl ArchiveTimeline {
                 return self.add_line(head, line, collector);
             }
             let Some((seq, record)) = ArchiveRecord::parse(line) else {
-                // An archiver may be writing the last line at this moment.
+                // Do not count a last line without a line feed as damaged, because an archiver may still be writing it.
                 damaged += u64::from(is_terminated && !line.trim_ascii().is_empty());
                 return Ok(());
             };
@@ -273,7 +282,8 @@ impl ArchiveTimeline {
         Ok(())
     }
 
-    /// Adds a record with its time and revision, and returns whether it lies after the moment.
+    /// Adds a record to the current run, or starts a new run. `stamp` is the record's time and revision. Returns
+    /// whether the record lies after the queried moment.
     fn add_record(
         &mut self,
         seq: u64,
@@ -321,7 +331,7 @@ impl ArchiveTimeline {
         Ok(point > moment)
     }
 
-    /// Sorts the runs, and drops those that are there twice, as in a file that is there both plain and compressed.
+    /// Sorts the runs and drops duplicates, which occur when a file exists both plain and compressed.
     fn sort_and_deduplicate_runs(&mut self, checkpoint: &Checkpoint) {
         self.runs
             .sort_by_key(|run| (run.first_seq, std::cmp::Reverse(run.last_seq)));
@@ -375,7 +385,8 @@ impl ArchiveTimeline {
             .filter(|_| next.first_seq == self.runs[index].last_seq + 1)
     }
 
-    /// The first point that is not covered by the segment that ends with a run, if more is known than its last event.
+    /// Returns the first point (time or revision) after the segment that ends with run `index`. Returns `None` if
+    /// neither the checkpoint nor a gap record says how far the segment reaches beyond its last event.
     fn first_uncovered_point(&self, index: usize) -> Option<u64> {
         if index + 1 == self.runs.len() {
             return Some(self.end?.0);
@@ -411,7 +422,8 @@ impl ArchiveTimeline {
         )
     }
 
-    /// Whether any later record has an earlier point than this.
+    /// Whether a record after `after_seq` has a time or revision earlier than `point`, by more than the tolerated clock
+    /// skew.
     fn has_out_of_order_record(&self, point: u64, after_seq: u64) -> bool {
         let later = self.runs.iter().filter(|run| run.first_seq > after_seq);
         let firsts = later.filter_map(|run| Some(run.point_range?.0));

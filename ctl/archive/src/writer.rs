@@ -14,7 +14,7 @@ use crate::checkpoint::Checkpoint;
 use crate::files::{self, io_failure, strip_compression_suffix};
 use crate::record::{ArchiveMarker, ArchiveRecord};
 
-/// An open archive. After an error it must be dropped.
+/// An archive that is open and locked for writing. Drop the writer after any error.
 #[derive(Debug)]
 pub(crate) struct ArchiveWriter {
     directory: PathBuf,
@@ -52,7 +52,8 @@ impl ArchiveWriter {
         &self.directory
     }
 
-    /// Appends and syncs records: an event to the file of its day, a marker to that of `now`.
+    /// Appends the records and syncs them. An event goes to the file for the event's day, and a marker to the file for
+    /// the day of `now`.
     pub(crate) fn append(&mut self, records: &[ArchiveRecord], now: Time) -> Result<(), CliError> {
         const DAY_MS: u64 = 86_400_000;
         let day = |record: &ArchiveRecord| match record {
@@ -81,7 +82,8 @@ impl ArchiveWriter {
         self.checkpoint.save(&self.directory)
     }
 
-    /// The last segment has a baseline, and none of its files since then was deleted.
+    /// Whether the last segment has a baseline (the cluster's first event or a complete snapshot), and no file written
+    /// since the baseline began has been deleted.
     pub(crate) fn has_baseline(&self) -> Result<bool, CliError> {
         let files = files::list_archive_files(&self.directory)?;
         let present: BTreeSet<&str> = files
@@ -92,7 +94,8 @@ impl ArchiveWriter {
         Ok(self.checkpoint.has_baseline && needed.all(|name| present.contains(name.as_str())))
     }
 
-    /// A day gets another file if its first one was compressed or deleted, so that compressing again overwrites nothing.
+    /// Returns the name of the file to which a day's records are appended. If the day's file was compressed or deleted,
+    /// the name gets a new part number, so that compressing again overwrites nothing.
     fn file_name_for_day(&self, day: Time) -> Result<String, CliError> {
         let files = files::list_archive_files(&self.directory)?;
         let date = &day.to_string()[..10];
@@ -112,12 +115,13 @@ impl ArchiveWriter {
         Ok(name)
     }
 
-    /// The file is opened each time, because an operator may have compressed or moved it. Returns its size.
+    /// Appends `bytes` to a file, syncs it, and returns its new size. The file is opened for each call, because an
+    /// operator may have compressed or moved it.
     fn append_bytes(&self, path: &Path, bytes: &[u8]) -> io::Result<u64> {
         let mut file = open_append(path)?;
         let size = file.metadata()?.len();
         if let Err(error) = file.write_all(bytes).and_then(|()| file.sync_data()) {
-            // If this fails too, the next start removes the torn line.
+            // Cut off the partial write. If that fails too, the next start removes the torn line.
             file.set_len(size).ok();
             return Err(error);
         }
@@ -159,7 +163,8 @@ impl ArchiveWriter {
                 self.checkpoint.apply(seq, &record, name);
             }
         }
-        // Without a checkpoint it is not known which files there should be.
+        // A rebuilt checkpoint does not know whether files were deleted, so distrust its baseline unless the archive
+        // has only one file.
         self.checkpoint.has_baseline &= !is_rebuilt || present.len() <= 1;
         let last_file = self.checkpoint.last_file.clone();
         self.checkpoint.sizes.retain(|name, _| *name == last_file);
@@ -181,8 +186,8 @@ impl ArchiveWriter {
             .all(|size| *size == 0))
     }
 
-    /// The records of a file that a checkpoint depends on: its markers, its last event and its last record. Repairs the
-    /// last line of a file that is not compressed.
+    /// Reads a file from `offset` on, and returns the records that a checkpoint depends on: the markers, the last event
+    /// and the last snapshot row. Also repairs an incomplete last line, unless the file is compressed.
     fn repair_tail_and_read_records(
         &self,
         name: &str,
@@ -211,7 +216,8 @@ impl ArchiveWriter {
             let repair = || {
                 let mut file = open_append(&path)?;
                 match unterminated {
-                    // The sizes differ if the file is compressed in spite of its name.
+                    // Leave the file alone if its size differs from the number of bytes read, which happens if it is
+                    // compressed in spite of its name.
                     Some(_) if file.metadata()?.len() != position => {}
                     Some((start, true)) => {
                         output::note(&format!(
@@ -223,7 +229,7 @@ impl ArchiveWriter {
                     Some((_, false)) => file.write_all(b"\n")?,
                     None => {}
                 }
-                // A writer that was killed may not have synced what it wrote.
+                // Sync even without a repair, because a writer that was killed may not have synced what it wrote.
                 file.sync_data()
             };
             let is_writable =
@@ -237,7 +243,8 @@ impl ArchiveWriter {
     }
 }
 
-/// Whether the bytes are the start of a record, or the zeros that a power loss leaves. Other text must not be removed.
+/// Whether an unparsable line is the remainder of an interrupted write: the start of a record, or the zeros that a
+/// power loss leaves. The repair must not remove any other text.
 fn is_torn_record(line: &[u8]) -> bool {
     line.first().is_none_or(|first| matches!(first, b'{' | 0))
 }

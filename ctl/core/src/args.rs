@@ -18,7 +18,7 @@ use crate::values::duration;
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Global flags")]
 pub struct Global {
-    /// Nodes to try, in order.
+    /// The URLs of the nodes, in the order in which they are tried.
     #[arg(
         help = "URL of a node; may be repeated [env: IPAMCTL_ENDPOINTS] [default: http://127.0.0.1:7400]",
         long,
@@ -27,7 +27,7 @@ pub struct Global {
         value_name = "URL"
     )]
     pub endpoint: Vec<String>,
-    /// The tenant
+    /// The tenant in which the command acts
     #[arg(help = "The tenant [env: IPAMCTL_TENANT]", long, short, global = true, value_parser = name, value_name = "NAME")]
     pub tenant: Option<Name>,
     /// File with a bearer token
@@ -38,7 +38,7 @@ pub struct Global {
         value_name = "FILE"
     )]
     pub token_file: Option<PathBuf>,
-    /// Cluster in the configuration file
+    /// The name of the cluster to use, among those in the configuration file
     #[arg(
         help = "Cluster in the configuration file to use [env: IPAMCTL_CONTEXT] [default: set by `ipamctl config use`]",
         long,
@@ -79,7 +79,8 @@ pub struct Global {
 }
 
 impl Global {
-    /// The flags with which a suggested command reaches the same cluster, each after a space and quoted for a shell.
+    /// Returns the connection flags of this invocation, so that a command suggested to the user reaches the same
+    /// cluster. Each flag has a leading space and is quoted for a shell.
     pub fn connection_flags(&self) -> String {
         let path = |it: &Option<PathBuf>| it.as_ref().map(|it| it.display().to_string());
         let flags = [
@@ -135,7 +136,7 @@ pub struct MetadataFlags {
     pub description: String,
 }
 
-/// Filter flags of lists.
+/// The filter flags that the list commands share.
 #[derive(Debug, Args)]
 pub struct ListFilter {
     /// Label selector, such as app=web,tier!=db,zone in (a,b),!old
@@ -174,7 +175,7 @@ impl MetadataFlags {
 }
 
 impl ListFilter {
-    /// The API filter, with the list's own parameters added.
+    /// Builds the API filter from these flags and from `own`, the parameters that only this list has.
     pub fn filter<const N: usize>(&self, own: [(&'static str, Option<String>); N]) -> Filter {
         let shared = [
             ("labelSelector", self.selector.clone()),
@@ -189,7 +190,7 @@ impl ListFilter {
     }
 }
 
-/// An API filter of the parameters that have a value.
+/// Builds an API filter from the parameters that have a value.
 pub fn filter(parameters: impl IntoIterator<Item = (&'static str, Option<String>)>) -> Filter {
     let parameters = parameters.into_iter();
     parameters.fold(Filter::new(), |filter, (name, value)| match value {
@@ -220,7 +221,7 @@ pub struct ConfirmFlags {
     /// Do not ask for confirmation
     #[arg(long, short)]
     pub yes: bool,
-    /// Whether to change nothing.
+    /// The `--dry-run` flag.
     #[command(flatten)]
     pub dry_run: DryRun,
 }
@@ -273,10 +274,10 @@ pub enum Phase {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "PascalCase")]
 pub enum ReclaimPolicy {
-    /// Free it when the grace period ends
+    /// Free the block when the grace period ends
     #[value(alias = "delete")]
     Delete,
-    /// Keep it until an operator reclaims it
+    /// Keep the block until an operator reclaims it
     #[value(alias = "retain")]
     Retain,
 }
@@ -302,7 +303,7 @@ pub struct ClaimPrecondition {
     /// Only if the claim still has this generation
     #[arg(long, value_name = "GENERATION")]
     pub generation: Option<u64>,
-    /// Whether to change nothing.
+    /// The `--dry-run` flag.
     #[command(flatten)]
     pub dry_run: DryRun,
 }
@@ -371,7 +372,8 @@ pub fn pool_selector(text: &str) -> Result<PoolSelector, String> {
     PoolSelector::of_text(text).map_err(|problem| problem.detail)
 }
 
-/// Parses the selector of a destructive command. An empty one is refused: it would match everything, and usually comes from an unset shell variable.
+/// Parses the selector of a destructive command. Refuses an empty selector, which would match everything and usually
+/// comes from an unset shell variable.
 pub fn some_selector(text: &str) -> Result<String, String> {
     if text.trim().is_empty() {
         return Err("an empty selector would match everything; specify a label".to_owned());

@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Milliseconds since the Unix epoch.
+/// Returns the local wall-clock time, in milliseconds since the Unix epoch.
 #[expect(
     clippy::disallowed_methods,
     reason = "a command line has no environment to take its time from; AGE and EXPIRES depend on it, and the epoch of a reconcile that states none, which need only grow"

@@ -24,12 +24,12 @@ pub struct Context {
 }
 
 impl Context {
-    /// The tenant of the command.
+    /// Returns the tenant in which the command acts, or an error if none is set.
     pub fn tenant(&self) -> Result<&Name, CliError> {
         self.settings.tenant()
     }
 
-    /// The client for a mutation.
+    /// Returns the client to use for a write. With `--dry-run`, the client sends every write as a dry run.
     pub fn writer(&self, dry_run: DryRun) -> Client {
         if dry_run.dry_run {
             self.client.with_dry_run()
@@ -72,7 +72,7 @@ impl Context {
         self.output.one(&answer.body)
     }
 
-    /// Shows a list, page after page.
+    /// Fetches the pages of a list, up to `--limit` items, and prints the items.
     pub async fn list<T: Row, F: Future<Output = Result<Answer<List<T>>, Error>>>(
         &self,
         filter: Filter,
@@ -95,7 +95,7 @@ impl Context {
     }
 }
 
-/// The items of all pages up to `limit`, and the revision of the last page.
+/// Fetches the pages of a list. Returns up to `limit` items, and the revision of the last page.
 pub async fn collect<T, F: Future<Output = Result<Answer<List<T>>, Error>>>(
     filter: Filter,
     limit: Option<u64>,

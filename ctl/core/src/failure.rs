@@ -30,7 +30,7 @@ pub enum CliError {
     /// The arguments are inconsistent.
     #[error("{0}")]
     Usage(String),
-    /// The user declined.
+    /// The user declined a confirmation prompt.
     #[error("aborted")]
     Aborted,
     /// The cluster refused the request or could not be reached.
@@ -39,12 +39,13 @@ pub enum CliError {
     /// The client could not be set up.
     #[error(transparent)]
     Options(#[from] client::InvalidOptions),
-    /// The outcome of a fenced write is unknown.
+    /// The outcome of a fenced write is unknown. A fenced write carries a generation or revision, so that repeating it
+    /// cannot affect anything newer.
     #[error("{error}")]
     Fenced {
         /// The underlying error.
         error: client::Error,
-        /// How to repeat the write without affecting anything newer.
+        /// A hint for the user on how to repeat the write without affecting anything newer.
         again: String,
     },
     /// A local I/O error.
@@ -52,7 +53,7 @@ pub enum CliError {
     Local {
         /// The operation that failed.
         what: String,
-        /// The cause.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The requested object was not found.
@@ -99,7 +100,8 @@ pub enum CliError {
 }
 
 impl CliError {
-    /// The failure of a fenced write; `again` says how to repeat the same write.
+    /// Converts the error of a write that carries a fence (a generation or revision). If the outcome is unknown,
+    /// `again` supplies the hint on how to repeat the same write.
     pub fn fenced(error: client::Error, again: impl FnOnce() -> String) -> Self {
         match error {
             client::Error::OutcomeUnknown { .. } => Self::Fenced {
@@ -110,7 +112,7 @@ impl CliError {
         }
     }
 
-    /// The exit code.
+    /// Returns the process's exit code for this error.
     pub fn exit_code(&self) -> i32 {
         match self {
             Self::Usage(_) | Self::Options(_) => 2,
@@ -214,7 +216,8 @@ fn print_problem(problem: &Problem, to: &mut impl Write) -> io::Result<()> {
     Ok(())
 }
 
-/// The HTTP library wraps TLS errors in several layers, so they are recognized by their text.
+/// Returns a hint for a failed connection. TLS errors are recognized by their text, because the HTTP library wraps them
+/// in several layers.
 fn connection_hint(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |cause| (*cause).source());
     let cause = causes.last().map_or_default(ToString::to_string);
@@ -245,7 +248,8 @@ fn problem_hint(problem: &Problem) -> Option<String> {
             .unwrap_or_default()
             .to_owned()
     };
-    // The pool may belong to another tenant that shares it.
+    // Add `--tenant` to the suggested command if the problem names a tenant: the pool may be a shared pool of another
+    // tenant.
     let pool = match (fact("pool"), fact("tenant")) {
         (pool, tenant) if tenant.is_empty() => pool,
         (pool, tenant) => format!("{pool} --tenant {tenant}"),
@@ -310,7 +314,8 @@ fn problem_hint(problem: &Problem) -> Option<String> {
 
 /// Whether the next request would probably fail too, because the cluster or a proxy is unavailable.
 ///
-/// An unknown outcome counts: a write ends that way if a node hangs, or if the timeout interrupts its last attempt.
+/// An unknown outcome counts as an outage: a write ends that way if a node hangs, or if the timeout interrupts the
+/// write's last attempt.
 pub fn is_outage(error: &client::Error) -> bool {
     match error {
         client::Error::Unreachable { .. }

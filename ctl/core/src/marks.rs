@@ -1,6 +1,8 @@
-//! Carries the marks in the status of a saved pool or claim into the request that creates it again.
+//! Carries the *marks* of a saved pool or claim into the request that creates the object again. A mark is a fact that a
+//! request sets and the status shows, such as `manager` or `formerAddresses`.
 //!
-//! Before state version 6, a cluster has no fields for marks. It reads the reasons and annotations, which a saved object also has.
+//! Before state version 6, a cluster has no fields for marks. It derives them from the reasons of exclusions and from
+//! annotations, which a saved object also has.
 
 use std::sync::OnceLock;
 
@@ -16,20 +18,23 @@ use serde_json::{Value, json};
 
 use crate::output;
 
-/// The request fields that a response shows in its status, and that an edit can change.
+/// The marks that an edit can change. A request has each as a top-level field, and a response shows it in `status`.
 pub const EDITABLE_MARKS: [&str; 3] = ["manager", "formerAddresses", "takenFrom"];
 
-/// Whether the cluster has fields for marks. It is asked once, by the first request that depends on it.
+/// Caches whether the cluster accepts request fields for marks, such as `manager` (state version 6 or later). The first
+/// request that depends on the answer probes the cluster.
 #[derive(Debug, Default)]
 pub struct MarkSupport(OnceLock<bool>);
 
 impl MarkSupport {
-    /// Whether the cluster is known to have the fields, so that no request needs to be fitted.
+    /// Whether the cluster is known to accept the fields for marks, so that `fit_request` would change nothing.
     pub fn is_confirmed(&self) -> bool {
         self.0.get() == Some(&true)
     }
 
-    /// For an older cluster, removes the marks that it reads from text. It refuses the others, so none is lost silently.
+    /// Adapts a request to a cluster before state version 6, by removing the marks that the cluster derives from
+    /// reasons and annotations, and those of an exported claim. The other marks stay, so that the cluster refuses the
+    /// request instead of losing them silently.
     pub async fn fit_request(
         &self,
         client: &Client,
@@ -85,7 +90,8 @@ pub fn exported_claim_marks(request: &Document) -> Vec<&'static str> {
     marks.filter(|mark| request.contains_key(*mark)).collect()
 }
 
-/// The [`EDITABLE_MARKS`] in a saved object's status, without those that its fields state.
+/// Returns the [`EDITABLE_MARKS`] in a saved object's `status`, except those that the document's `fields` already
+/// state.
 pub fn from_status(fields: &Document, status: &Value) -> Document {
     let unstated = EDITABLE_MARKS
         .into_iter()
@@ -93,7 +99,8 @@ pub fn from_status(fields: &Document, status: &Value) -> Document {
     let mut marks: Document = unstated
         .filter_map(|mark| Some((mark.to_owned(), status.get(mark)?.clone())))
         .collect();
-    // Somebody may have removed an exclusion from the file.
+    // Drop each former address whose exclusion the user has removed from the file. Former DHCP ranges need no
+    // exclusion.
     if let Some(Value::Array(former)) = marks.get_mut("formerAddresses") {
         let excluded: Vec<_> = list_items(fields, "exclude").map(range_of_entry).collect();
         former.retain(|one| is_dhcp_range(one) || excluded.contains(&range_of_entry(one)));
@@ -101,7 +108,8 @@ pub fn from_status(fields: &Document, status: &Value) -> Document {
     marks
 }
 
-/// The marks that the text of a pool stood for, when it was saved before state version 6.
+/// Derives the marks of a pool that was saved before state version 6 from its text: `formerAddresses` from the reasons
+/// of its exclusions, and `takenFrom` from an annotation.
 pub fn from_legacy_text(fields: &Document) -> Document {
     let former = list_items(fields, "exclude").filter_map(|one| {
         let was = legacy::former_use_of_reason(one["reason"].as_str()?)?;
@@ -125,7 +133,8 @@ pub fn from_legacy_text(fields: &Document) -> Document {
         .collect()
 }
 
-/// Whether the request has this mark, and also the text that stands for it.
+/// Whether the request has the field `mark`, and also the label, annotation or exclusion from which a cluster before
+/// state version 6 derives that mark.
 fn has_legacy_form(request: &Document, mark: &str) -> bool {
     let Some(value) = request.get(mark) else {
         return false;

@@ -1,5 +1,6 @@
-//! Warns of holders that are out of policy in a pool with next hops or DHCP ranges, where a router or a DHCP client may have
-//! the same address. The server only counts those holders, so the names come from comparing the claims with the pool.
+//! Warns of holders that are *out of policy*: they have a block that their pool's settings forbid. The warning is for
+//! pools with next hops or DHCP ranges, where a router or a DHCP client may have the same address. The server only
+//! counts these holders, so their names come from comparing the claims with the pool.
 
 use api::diff::range_of_entry;
 use api::fields::ClaimPurpose;
@@ -13,11 +14,11 @@ use serde_json::{Value, json};
 use crate::context::collect;
 use crate::output::note;
 
-/// The most claims that the warning names.
+/// The maximum number of claims that the warning names.
 const CLAIMS_SHOWN_MAX: usize = 10;
 const ADVICE: &str = "move each claim at a next hop or in a DHCP range, or edit it with '--router true' or '--in-dhcp-range true'";
 
-/// Warns of all such holders of a pool.
+/// Warns with the number of a pool's holders that are out of policy, if the pool has next hops or DHCP ranges.
 pub fn warn_of_holders(pool: &Pool) {
     if needs_warning(pool) {
         let holders = counted(pool.status.out_of_policy, "holder");
@@ -35,7 +36,8 @@ pub async fn warn_after_edit(client: &Client, tenant: &Name, before: &Pool, afte
         .status
         .out_of_policy
         .saturating_sub(before.status.out_of_policy);
-    // The count alone misses a range that moves from one holder to another.
+    // Compare the settings as well as the count: the count stays the same if an edit moves a range from one holder's
+    // address to another's.
     if !needs_warning(after) || (added == 0 && old == new) {
         return;
     }
@@ -43,7 +45,7 @@ pub async fn warn_after_edit(client: &Client, tenant: &Name, before: &Pool, afte
     let page = |filter| async move { reader.claim_list(tenant, &filter).await };
     let claims = match collect(Filter::new().by("pool", after.name.as_str()), None, page).await {
         Ok((claims, _)) => claims,
-        // The edit itself has succeeded.
+        // Only warn if the claims cannot be listed, because the edit itself has succeeded.
         Err(failure) => {
             return note(&format!(
                 "warning: the pool's claims were not checked: {failure}"
@@ -55,7 +57,8 @@ pub async fn warn_after_edit(client: &Client, tenant: &Name, before: &Pool, afte
         .filter(|claim| new.is_violated_by(claim) && !old.is_violated_by(claim))
         .map(|claim| format!("{} ({})", claim.name, claim.status.allocated_cidr))
         .collect();
-    // The server also counts child pools, released blocks and other tenants' claims.
+    // The server's count can exceed the claims found here, because it includes child pools, released blocks and other
+    // tenants' claims.
     let total = added.max(names.len() as u64);
     let shown = &names[..names.len().min(CLAIMS_SHOWN_MAX)];
     let list = match (shown.join(", "), total - shown.len() as u64) {
@@ -83,11 +86,11 @@ fn needs_warning(pool: &Pool) -> bool {
     pool.status.out_of_policy > 0 && (has_next_hop || !pool.dhcp_ranges.is_empty())
 }
 
-/// The blocks that a pool's settings forbid.
+/// The settings of a pool that decide whether a claim's block is out of policy.
 #[derive(PartialEq)]
 struct Policy {
     lengths: (u8, u8),
-    /// Exclusions, gateways and next hops.
+    /// The addresses that the pool reserves: its exclusions, gateways and next hops.
     reserved: Vec<Range>,
     /// Current and former DHCP ranges.
     leased: Vec<Range>,
@@ -97,7 +100,7 @@ impl Policy {
     fn of(pool: &Pool) -> Self {
         let status = &pool.status;
         let mut reserved: Vec<Value> = pool.exclude.iter().map(|it| json!(it)).collect();
-        // A pool of wider blocks reserves no gateway.
+        // Only a pool that allocates single addresses reserves its gateways and next hops.
         if matches!(status.default_prefix_length, Some(32 | 128)) {
             reserved.extend(status.cidrs.iter().map(|it| json!(it.gateway)));
             reserved.extend(status.routes.iter().flatten().map(|it| json!(it.gw)));

@@ -11,7 +11,7 @@ use ipam_types::name::Name;
 use crate::context::collect;
 use crate::output::note;
 
-/// The most pools that one change warns of by name.
+/// The maximum number of pools that get their own warning after one change. The rest are only counted.
 const WARNINGS_SHOWN_MAX: usize = 10;
 
 /// The warning for a pool whose hosts cannot add one of their routes.
@@ -35,7 +35,8 @@ pub fn warn_of_next_hop(pool: &Pool) {
 pub fn warn_if_created_closed(answer: &Answer<Pool>) {
     let (pool, name) = (&answer.body, &answer.body.name);
     if pool.is_closed() && !answer.is_new() {
-        // The pool may be from a restored state, so the warning must not advise opening it.
+        // Do not advise opening an existing closed pool, because it may come from a restore and still need its
+        // recovery.
         note(&format!(
             "warning: pool {name} exists already, and is closed; see 'ipamctl cluster recover --status'"
         ));
@@ -50,19 +51,19 @@ pub fn warn_if_created_closed(answer: &Answer<Pool>) {
     }
 }
 
-/// Warns of these changed pools and of their descendants, which inherit routes.
+/// Warns of unreachable next hops in the `changed` pools and in their descendants, which inherit routes.
 pub async fn warn_of_next_hops_in_trees(client: &Client, tenant: &Name, changed: &[&Name]) {
     let reader = &client.with_consistency(Consistency::Linearizable);
     let page = |filter| async move { reader.pool_list(tenant, &filter).await };
     let pools = match collect(Filter::new(), None, page).await {
         Ok((pools, _)) => pools,
-        // The change itself has succeeded.
+        // Only warn if the pools cannot be listed, because the change itself has succeeded.
         Err(failure) => return note(&format!("warning: next hops were not checked: {failure}")),
     };
     let by_name: BTreeMap<String, &Pool> =
         pools.iter().map(|it| (it.name.to_string(), it)).collect();
     let parent = |pool: &&Pool| by_name.get(&pool.parent.as_ref()?.to_string()).copied();
-    // The bound ends a cycle, which a list that was read during renames can contain.
+    // `take` ends the walk at a cycle of parents, which the list can contain if pools were renamed while it was read.
     let affected = pools.iter().filter(|pool| {
         successors(Some(*pool), parent)
             .take(pools.len())
@@ -77,7 +78,7 @@ pub async fn warn_of_next_hops_in_trees(client: &Client, tenant: &Name, changed:
     }
 }
 
-/// Warns of an edited pool, and of the descendants that inherit its next hops.
+/// Warns of unreachable next hops in an edited pool, and in the descendants that inherit its routes.
 pub async fn warn_of_next_hops_after_edit(client: &Client, tenant: &Name, pool: &Pool) {
     let mut routes = pool.status.routes.iter().flatten();
     if pool.status.children > 0 && routes.any(|it| it.gw.is_some()) {

@@ -8,7 +8,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::output;
 
-/// The time between two lines of progress without a terminal. A shorter command prints none.
+/// The time between two progress lines when stderr is not a terminal. A command that ends sooner prints no progress.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A progress bar, which may be hidden.
@@ -60,14 +60,16 @@ impl Progress {
         }
     }
 
-    /// If the bar is hidden, prints the status every ten seconds until the bar ends, so that a log shows that the command works.
+    /// If the bar is hidden, prints the status every ten seconds until the bar ends, so that a log shows that the
+    /// command is still working.
     pub fn log_without_terminal(&self) {
         if self.bar.is_hidden() {
             self.log_status(LOG_INTERVAL, output::note);
         }
     }
 
-    /// Uses a thread, because the command may compute for a long time without setting a status.
+    /// Calls `print` with the status at every `interval`, until the bar ends. It runs in its own thread, because the
+    /// command may compute for a long time without setting a status.
     fn log_status(&self, interval: Duration, print: impl Fn(&str) + Send + 'static) {
         let bar = self.bar.downgrade();
         std::thread::spawn(move || {
@@ -82,7 +84,7 @@ impl Progress {
         });
     }
 
-    /// Counts the bytes read, from any thread.
+    /// Returns the shared counter of bytes read. Any thread may add to it, and `set_status` moves the bar to its value.
     pub fn counter(&self) -> Arc<AtomicU64> {
         self.read.clone()
     }

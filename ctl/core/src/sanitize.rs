@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-/// Escapes control characters (a line break in a label, an escape sequence) and those that turn the direction of writing.
+/// Escapes control characters, such as a line break in a label or a terminal escape sequence, and the Unicode
+/// characters that change the text direction.
 pub fn printable(text: &str) -> Cow<'_, str> {
     let needs_escape =
         |c: char| c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');

@@ -46,11 +46,12 @@ struct ClusterConfig {
 #[derive(Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ConfigFile {
-    /// The default cluster.
+    /// The name of the default cluster in `contexts`.
     context: Option<String>,
     #[serde(default)]
     contexts: BTreeMap<String, ClusterConfig>,
-    // serde cannot reject unknown keys together with flattened fields.
+    // The following fields repeat those of `ClusterConfig`, because serde cannot combine `deny_unknown_fields` with
+    // `flatten`.
     #[serde(default)]
     endpoints: Vec<String>,
     tenant: Option<String>,
@@ -62,7 +63,8 @@ struct ConfigFile {
 }
 
 impl ConfigFile {
-    /// The settings of the named cluster, or else of the default one.
+    /// Returns the settings of the cluster `named`, or else of the default cluster. If there is neither, returns the
+    /// file's top-level settings.
     fn into_selected_cluster(self, named: Option<&str>) -> Result<ClusterConfig, CliError> {
         let name = named.map(str::to_owned).or(self.context);
         let Some(name) = name else {
@@ -85,22 +87,22 @@ impl ConfigFile {
     }
 }
 
-/// The environment variables. An empty one counts as unset.
+/// The values of the `IPAMCTL_*` environment variables. An empty variable counts as unset.
 #[derive(Debug, Default)]
 struct Environment {
     /// `IPAMCTL_ENDPOINTS`, separated by commas.
     endpoints: Vec<String>,
-    /// `IPAMCTL_TENANT`
+    /// The value of `IPAMCTL_TENANT`.
     tenant: Option<String>,
-    /// `IPAMCTL_TOKEN_FILE`
+    /// The value of `IPAMCTL_TOKEN_FILE`.
     token_file: Option<PathBuf>,
-    /// `IPAMCTL_CA_FILE`
+    /// The value of `IPAMCTL_CA_FILE`.
     ca_file: Option<PathBuf>,
-    /// `IPAMCTL_CERT`
+    /// The value of `IPAMCTL_CERT`.
     cert: Option<PathBuf>,
-    /// `IPAMCTL_PROXY`
+    /// The value of `IPAMCTL_PROXY`.
     proxy: Option<String>,
-    /// `IPAMCTL_CONTEXT`
+    /// The value of `IPAMCTL_CONTEXT`.
     context: Option<String>,
 }
 
@@ -129,7 +131,7 @@ impl Environment {
 /// The resolved settings.
 #[derive(Debug)]
 pub struct Settings {
-    /// At least one.
+    /// The base URLs of the nodes. Never empty.
     pub endpoints: Vec<String>,
     /// The bearer token.
     pub token: Option<String>,
@@ -139,12 +141,13 @@ pub struct Settings {
     pub certificate: Option<Vec<u8>>,
     /// The HTTP proxy.
     pub proxy: Proxy,
-    /// See [`Global::connection_flags`].
+    /// The connection flags of this invocation, for commands that are suggested to the user. See
+    /// [`Global::connection_flags`].
     pub connection_flags: String,
     trust: Trust,
     deadline: Duration,
     tenant: Option<Name>,
-    /// Whether `--tenant` gave it.
+    /// Whether the tenant came from `--tenant`, rather than from the environment or the configuration file.
     is_tenant_flag: bool,
 }
 
@@ -237,7 +240,7 @@ impl Settings {
         })
     }
 
-    /// A client of all endpoints.
+    /// Creates an API client that uses all configured endpoints.
     pub fn client(&self) -> Result<Client, CliError> {
         self.client_of(&self.endpoints)
     }
@@ -272,7 +275,7 @@ impl Settings {
     }
 }
 
-/// Parses a proxy setting. The error names its `source` and not its text, which may have a password.
+/// Parses a proxy setting. The error names the setting's `source` but omits `text`, which may contain a password.
 pub fn parse_proxy(source: &str, text: &str) -> Result<Proxy, CliError> {
     let proxy = text.parse();
     proxy.map_err(|error| CliError::Usage(format!("{source} is not valid: {error}")))
@@ -290,7 +293,7 @@ pub fn config_path() -> Option<PathBuf> {
     Some(directory.join("ipamctl").join("config.toml"))
 }
 
-/// A missing file counts as empty; an unreadable one is an error.
+/// Reads the configuration file. A missing file counts as empty, but an unreadable file is an error.
 fn read_config(path: &Path) -> Result<ConfigFile, CliError> {
     let is_missing = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
     if path.metadata().is_err_and(is_missing) {
@@ -332,7 +335,7 @@ fn read_certificate_and_key(path: &Path) -> Result<Vec<u8>, CliError> {
     read(path)
 }
 
-/// Runs a shell command and returns its output: `vault read -field=token …`.
+/// Runs a shell command, such as `vault read -field=token …`, and returns its output as the bearer token.
 fn token_from_command(command: &str) -> Result<String, CliError> {
     let what = || format!("the token command {command:?} failed");
     let output = Command::new("sh")
@@ -358,7 +361,8 @@ fn token_from_command(command: &str) -> Result<String, CliError> {
     })
 }
 
-/// Validates a token for use in a header. The error names the file, whereas a node could only report a bad header.
+/// Reads a token from a file, and checks that the token is valid in an HTTP header. The error can then name the file,
+/// whereas a node could only report a bad header.
 fn read_token_file(path: &Path) -> Result<String, CliError> {
     let text = text::whole(path)?;
     let token = text.trim();

@@ -9,7 +9,8 @@ use crate::clock;
 
 const DAY_SECONDS: u64 = 86_400;
 
-/// The units of a duration, the largest first. Ages in tables have years of 365 days too.
+/// The units of a duration with their lengths in seconds, largest first. A year has 365 days, as it does in the ages
+/// that tables show.
 const DURATION_UNITS: [(char, u64); 6] = [
     ('y', 365 * DAY_SECONDS),
     ('w', 7 * DAY_SECONDS),
@@ -23,12 +24,14 @@ const DURATION_UNITS: [(char, u64); 6] = [
 #[derive(Debug, Clone)]
 pub struct TimeFlag {
     typed: String,
-    /// The instant, unless the API accepts the text as it was typed.
+    /// The instant that a short form such as `yesterday` stands for. `None` if the API accepts the text as it was
+    /// typed.
     instant: Option<Time>,
 }
 
 impl TimeFlag {
-    /// The text for the API. Tells `note` which instant a short form stands for.
+    /// Returns the text to send to the API. For a short form such as `yesterday`, also calls `note` with a message that
+    /// says which instant is meant.
     pub fn resolve(&self, flag: &str, note: fn(&str)) -> String {
         let Some(instant) = self.instant else {
             return self.typed.clone();
@@ -78,7 +81,8 @@ pub fn revision_or_time(text: &str) -> Result<TimeFlag, String> {
     }
 }
 
-/// Each unit may appear once, the largest first.
+/// Parses a duration with units, such as `1h30m`, into seconds. Each unit may appear once, and larger units must come
+/// first.
 fn parse_duration_units(text: &str) -> Option<u64> {
     let (mut rest, mut seconds) = (text, 0_u64);
     for (unit, size) in DURATION_UNITS {
@@ -102,7 +106,8 @@ fn parse_time_shorthand(text: &str, now_ms: u64) -> Option<Time> {
         "yesterday" => ago(DAY_SECONDS)?.to_string()[..10].to_owned(),
         date => date.to_owned(),
     };
-    // ISO 8601 would read the typing errors 2026-121 as a day of the year, and 14.30 as 14:18.
+    // Accept only the usual forms `YYYY-MM-DD` and `HH:MM`. ISO 8601 would read the typing error 2026-121 as a day of
+    // the year, and 14.30 as 14:18.
     let is_usual = day.get(7..8) == Some("-") && clock.get(2..3) == Some(":");
     let time = format!("{day}T{clock}Z").parse().ok();
     time.filter(|_| is_usual)

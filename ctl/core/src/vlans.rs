@@ -16,12 +16,13 @@ use crate::output::note;
 /// The fields in which the server copies a pool's VLAN to the key `vlan`.
 pub const MIRROR_FIELDS: [&str; 2] = ["labels", "parameters"];
 
-/// The ID that a pool has itself, and does not inherit.
+/// Returns the pool's VLAN ID, unless the pool inherits it.
 pub fn own_vlan(pool: &Pool) -> Option<u16> {
     pool.status.vlan.filter(|_| !pool.status.vlan_inherited)
 }
 
-/// The name of the pool that sets a pool's ID: the pool itself, or the nearest ancestor among `pools` that has its own.
+/// Returns the name of the pool that sets `pool`'s VLAN ID: the pool itself, or the nearest ancestor among `pools` that
+/// has its own ID.
 pub fn vlan_source<'a>(pool: &'a Pool, pools: &BTreeMap<&str, &'a Pool>) -> &'a str {
     let inherits_from = |pool: &&'a Pool| {
         let parent = pool
@@ -33,7 +34,7 @@ pub fn vlan_source<'a>(pool: &'a Pool, pools: &BTreeMap<&str, &'a Pool>) -> &'a 
             .copied()
             .filter(|_| parent.tenant.is_none())
     };
-    // The bound ends a cycle, which a list that was read during renames can contain.
+    // `take` ends the walk at a cycle of parents, which the list can contain if pools were renamed while it was read.
     let lineage = successors(Some(pool), inherits_from).take(pools.len() + 1);
     lineage.last().unwrap_or(pool).name.as_str()
 }
@@ -48,7 +49,8 @@ pub fn keep_vlan_label(patch: &mut Document) {
     }
 }
 
-/// Adds the label and parameter `vlan` of `wanted` to a patch. Otherwise a patch of the field would overwrite or remove them.
+/// Adds the label `vlan` and the parameter `vlan` of `wanted` to a patch. Without them, a patch of the field `vlan`
+/// would overwrite or remove both.
 pub fn restate_vlan_keys(patch: &mut Document, wanted: &Document) {
     for field in MIRROR_FIELDS {
         if let Some(text) = wanted.get(field).and_then(|it| it[KEY].as_str()) {
@@ -57,7 +59,8 @@ pub fn restate_vlan_keys(patch: &mut Document, wanted: &Document) {
     }
 }
 
-/// Lists the shared IDs and invalid values in the domain of a pool. `edited` may be the result of a dry run.
+/// Warns of shared VLAN IDs and invalid VLAN values in the VLAN domain of the pool `edited`, which may be the result of
+/// a dry run.
 pub async fn warn_of_domain(client: &Client, tenant: &Name, edited: &Pool) {
     let Some(domain) = &edited.status.vlan_domain else {
         return;
@@ -86,7 +89,7 @@ pub async fn warn_of_domain(client: &Client, tenant: &Name, edited: &Pool) {
     }
 }
 
-/// Lists the shared IDs that have gained a pool since `before`.
+/// Warns of each VLAN ID that several pools share, if one of these pools did not have the ID in `before`.
 pub async fn warn_of_new_sharing(client: &Client, tenant: &Name, before: &BTreeMap<String, Pool>) {
     let pools = list_pools_or_warn(client, tenant).await;
     let by_name = pools_by_name(&pools);
@@ -111,8 +114,8 @@ pub async fn warn_of_new_sharing(client: &Client, tenant: &Name, before: &BTreeM
     }
 }
 
-/// The IDs that the `members` of a domain have from more than one pool, each with the names of those pools. For an ID
-/// that is inherited from outside the domain, the name is that of a member which sets the domain.
+/// Returns each VLAN ID that more than one pool gives to the `members` of a VLAN domain, with the names of these pools.
+/// If the ID is inherited from a pool outside the domain, the name is that of a member that sets the domain.
 fn shared_ids<'a>(
     members: &[&'a Pool],
     by_name: &BTreeMap<&str, &'a Pool>,
@@ -147,7 +150,8 @@ fn warn_of_sharing(names: &[&str], id: u16, domain: &Name) {
     ));
 }
 
-/// The change itself has succeeded, so a failure here is only a warning.
+/// Lists the tenant's pools. A failure gives only a warning and an empty list, because the change that is being checked
+/// has already succeeded.
 async fn list_pools_or_warn(client: &Client, tenant: &Name) -> Vec<Pool> {
     let reader = &client.with_consistency(Consistency::Linearizable);
     let page = |filter| async move { reader.pool_list(tenant, &filter).await };
@@ -160,7 +164,8 @@ async fn list_pools_or_warn(client: &Client, tenant: &Name) -> Vec<Pool> {
     }
 }
 
-/// After a dry run, the list still shows the former domain for the pool and for those that inherit from it.
+/// Returns the pools in the VLAN domain of `edited`. It includes the pools that inherit their domain from `edited`,
+/// because after a dry run `by_name` still shows their former domain.
 fn pools_in_domain_of<'a>(
     edited: &'a Pool,
     by_name: &BTreeMap<&str, &'a Pool>,
@@ -180,7 +185,7 @@ fn pools_in_domain_of<'a>(
             .copied()
             .filter(|_| is_own)
     };
-    // The bound ends a cycle, which a list that was read during renames can contain.
+    // `take` ends the walk at a cycle of parents, which the list can contain if pools were renamed while it was read.
     let members = by_name.values().copied().filter(|pool| {
         pool.status.vlan_domain == edited.status.vlan_domain
             || successors(Some(*pool), inherits_from)

@@ -12,7 +12,8 @@ use serde_saphyr::{
 };
 
 const DEPTH_MAX: usize = 64;
-/// For anchors, and again for aliases. A scalar is one event, and a list or mapping has two of its own.
+/// The maximum number of parser events that anchors may record, and separately that aliases may copy. A scalar is one
+/// event, and a list or mapping adds two for its start and end.
 const COPIED_EVENTS_MAX: usize = 1_000_000;
 const COPIED_BYTES_MAX: usize = 256 << 20;
 
@@ -34,7 +35,7 @@ pub(crate) fn write<T: Serialize>(item: &T) -> Result<String, SerializeError> {
         prefer_block_scalars: true,
         quote_all: false,
         tagged_enums: false,
-        // Quotes `no` and `on`, which kubectl and Ansible read as booleans.
+        // Write YAML 1.1, so that `no` and `on` are quoted: kubectl and Ansible would read them as booleans.
         yaml_12: false,
     };
     serde_saphyr::to_string_with_options(item, options)
@@ -42,9 +43,9 @@ pub(crate) fn write<T: Serialize>(item: &T) -> Result<String, SerializeError> {
 
 fn parser_options(text: &str) -> Options {
     serde_saphyr::options! {
-        // Otherwise the parser buffers comments, and refuses more than 32 in a row.
+        // With comments on, the parser would buffer them, and refuse more than 32 in a row.
         emit_comments: false,
-        // YAML 1.2, in which `no` and `on` are strings.
+        // Read booleans as YAML 1.2 does, so that `no` and `on` are strings.
         strict_booleans: true,
         legacy_octal_numbers: false,
         no_schema: false,
@@ -55,7 +56,7 @@ fn parser_options(text: &str) -> Options {
         strict_indentation: false,
         require_indent: RequireIndent::Unchecked,
         merge_keys: MergeKeyPolicy::Merge,
-        // `Tree` refuses duplicates, with our own message.
+        // Let duplicate keys through, so that `Tree` refuses them with our own message.
         duplicate_keys: DuplicateKeyPolicy::LastWins,
         with_snippet: true,
         alias_limits: serde_saphyr::alias_limits! {
@@ -66,13 +67,13 @@ fn parser_options(text: &str) -> Options {
         budget: serde_saphyr::budget! {
             max_depth: DEPTH_MAX,
             flow_nesting_limit: 255,
-            // YAML's own limit.
+            // The YAML specification limits an implicit key to 1,024 characters.
             simple_key_max_lookahead: 1_024,
             max_inclusion_depth: 0,
             max_recorded_anchor_events: COPIED_EVENTS_MAX,
             max_recorded_anchor_bytes: COPIED_BYTES_MAX,
             max_total_scalar_bytes: text.len() + COPIED_BYTES_MAX,
-            // It would refuse a hundred claims that share their labels.
+            // The check of the ratio of aliases to anchors would refuse a hundred claims that share their labels.
             enforce_alias_anchor_ratio: false,
             max_aliases: usize::MAX,
             max_anchors: usize::MAX,
@@ -84,7 +85,8 @@ fn parser_options(text: &str) -> Options {
     }
 }
 
-/// The library reports a breached limit by the name of its counter.
+/// Returns the message for a YAML error. A breached limit gets a plain description, because the library reports only
+/// the name of its counter.
 fn describe(error: &Error) -> String {
     let limit = match error.original_error() {
         Error::Budget {

@@ -4,14 +4,14 @@ use serde_json::{Map, Value};
 
 use super::tree::{Tree, from_yaml};
 
-/// One document, or an item of a list.
+/// A parsed JSON or YAML document, or an item of a document that is a list.
 #[derive(Debug, PartialEq)]
 pub struct ParsedDocument {
     /// The number of the document in the text, from 1.
     pub document: usize,
-    /// Its position in a list, from 1, if it is in one.
+    /// The item's position in its list, from 1. `None` if the document is not a list.
     pub item: Option<usize>,
-    /// Its content.
+    /// The parsed content of the document or item.
     pub value: Value,
 }
 
@@ -25,11 +25,12 @@ pub fn of_text(text: &str) -> Result<Vec<ParsedDocument>, String> {
         let trees: Result<_, serde_json::Error> = texts.collect();
         match trees {
             Ok(trees) => trees,
-            // YAML would treat it as a letter, and the following quotes too.
+            // Do not fall back to YAML after a no-break space: YAML would read that space, and the quotes after it, as
+            // ordinary text.
             Err(error) if is_error_at_no_break_space(text, &error) => {
                 return Err(add_copy_paste_hint("JSON", text, &error.to_string()));
             }
-            // YAML has braces and brackets, too.
+            // The text is not JSON. Try YAML, whose flow style also begins with a brace or bracket.
             Err(error) => from_yaml(text)
                 .map_err(|_| add_copy_paste_hint("JSON", text, &error.to_string()))?,
         }
@@ -64,7 +65,7 @@ pub fn of_text(text: &str) -> Result<Vec<ParsedDocument>, String> {
     Ok(found)
 }
 
-/// The reader met a no-break space outside of a string.
+/// Whether the JSON parser failed at a no-break space outside of a string.
 fn is_error_at_no_break_space(text: &str, error: &serde_json::Error) -> bool {
     let line = text.lines().nth(error.line().saturating_sub(1));
     let line = line.unwrap_or_default().as_bytes();
@@ -73,10 +74,11 @@ fn is_error_at_no_break_space(text: &str, error: &serde_json::Error) -> bool {
         .is_some_and(|rest| rest.starts_with("\u{a0}".as_bytes()))
 }
 
-/// Adds the cause to an error if it is an artifact of copy and paste.
+/// Formats a parse error, and adds the likely cause if the text has an artifact of copy and paste: a Markdown fence, a
+/// comment or a no-break space.
 fn add_copy_paste_hint(format_name: &str, text: &str, error: &str) -> String {
     let first = text.trim_start();
-    // The parser may report it only in the next line.
+    // Also accept an error in the following line, because the parser may notice a no-break space only there.
     let has_nbsp = |(index, line): &(usize, &str)| {
         let positions = [index + 1, index + 2].map(|line| format!("line {line} column"));
         line.contains('\u{a0}') && positions.iter().any(|position| error.contains(position))
@@ -105,7 +107,7 @@ const LIST_METADATA_KEYS: &[&str] = &[
     "nextPageToken",
 ];
 
-/// The items of a list; anything else comes back as it is.
+/// Returns the items of a list document. Returns any other value unchanged as the `Err`.
 fn into_list_items(value: Value) -> Result<Vec<Value>, Value> {
     match value {
         Value::Array(items) => Ok(items),

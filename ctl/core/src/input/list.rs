@@ -6,7 +6,7 @@ use super::text;
 use crate::failure::CliError;
 use crate::yaml;
 
-/// The entries of a file. `validate` validates an entry; if one is invalid, the whole file is refused.
+/// Reads the entries of a list file. If `validate` rejects any entry, the whole file is refused.
 pub fn read(
     path: &Path,
     validate: impl Fn(&str) -> Result<(), String>,
@@ -31,7 +31,7 @@ fn parse_plain_list_lines(text: &str) -> Result<Vec<(usize, String)>, String> {
         // The YAML parser reads JSON arrays too, and arrays without quotes.
         let entries: Vec<String> = yaml::parse_one(text)
             .map_err(|error| format!("it begins with [ and is not an array of strings: {error}"))?;
-        // Line numbers mean nothing in JSON.
+        // Report line 1 for every entry, because the parser gives no line numbers for an array's items.
         return Ok(entries.into_iter().map(|entry| (1, entry)).collect());
     }
     // A line may end with a lone carriage return, which `str::lines` does not split at.

@@ -13,7 +13,7 @@ use encoding_rs::{Decoder, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use crate::failure::CliError;
 use crate::output;
 
-/// Bytes that are read at once.
+/// The number of bytes that the reader requests from its source at once.
 const READ_CHUNK_BYTES: usize = 1 << 16;
 /// The number of bytes used to detect the file type.
 const TYPE_DETECTION_BYTES: usize = 8;
@@ -35,7 +35,7 @@ const BINARY_MAGIC: &[(&[u8], &str)] = &[
 
 /// How a file is encoded.
 enum Encoding {
-    /// UTF-8. It is `certain` after a byte order mark or a valid non-ASCII character.
+    /// UTF-8. `certain` is true once a byte order mark or a valid non-ASCII character has been seen.
     Utf8 { certain: bool },
     /// Windows-1252, the fallback for text that is not UTF-8 and has no byte order mark.
     Windows1252,
@@ -50,7 +50,7 @@ pub struct DecodingReader<R> {
     encoding: Encoding,
     /// Bytes that are not decoded yet.
     raw: Vec<u8>,
-    /// Decoded text, of which `taken` bytes were returned.
+    /// Decoded text. `read` has already returned its first `consumed` bytes.
     decoded: String,
     consumed: usize,
     lines: u64,
@@ -59,12 +59,12 @@ pub struct DecodingReader<R> {
 }
 
 impl<R: Read> DecodingReader<R> {
-    /// Detects the encoding from the first bytes.
+    /// Creates a reader that detects the encoding from the first bytes of `source`.
     pub fn new(source: R) -> io::Result<Self> {
         Self::with(source, None)
     }
 
-    /// Uses the given encoding, unless the file has a byte order mark.
+    /// Creates a reader that uses the encoding `named`, unless the first bytes show a byte order mark or UTF-16.
     pub fn with(mut source: R, named: Option<&'static encoding_rs::Encoding>) -> io::Result<Self> {
         let mut raw = vec![0; TYPE_DETECTION_BYTES];
         let mut have = 0;
@@ -87,7 +87,8 @@ impl<R: Read> DecodingReader<R> {
             [0xef, 0xbb, 0xbf, ..] => (Encoding::Utf8 { certain: true }, 3),
             [0xff, 0xfe, ..] => (stated(UTF_16LE), 2),
             [0xfe, 0xff, ..] => (stated(UTF_16BE), 2),
-            // Without a mark: the first two characters are ASCII in any file that is read here.
+            // Recognize UTF-16 without a byte order mark by its zero bytes: the first two characters are ASCII in any
+            // file that is read here.
             [first, 0, second, 0, ..] if first != 0 && second != 0 => (stated(UTF_16LE), 0),
             [0, first, 0, second, ..] if first != 0 && second != 0 => (stated(UTF_16BE), 0),
             _ => (named.map_or(Encoding::Utf8 { certain: false }, stated), 0),
@@ -110,7 +111,7 @@ impl<R: Read> DecodingReader<R> {
         Arc::clone(&self.guessed)
     }
 
-    /// Decodes what comes next.
+    /// Reads the next chunk from the source, and decodes it into `decoded`.
     fn decode_next_chunk(&mut self) -> io::Result<()> {
         self.decoded.clear();
         self.consumed = 0;
@@ -148,7 +149,8 @@ impl<R: Read> DecodingReader<R> {
             }
             Encoding::Windows1252 => {
                 let raw = mem::take(&mut self.raw);
-                // Two such bytes form a UTF-8 character, and are rarely adjacent in Windows-1252 text.
+                // Refuse text that has a UTF-8 lead byte followed by a continuation byte. Such a pair is rare in
+                // Windows-1252, so the file probably mixes encodings.
                 let is_other = |two: &[u8]| matches!(two, [0xc3..=0xf4, 0x80..=0xbf]);
                 if raw.windows(2).any(is_other) {
                     return Err(invalid_text_error(
@@ -161,7 +163,8 @@ impl<R: Read> DecodingReader<R> {
             Encoding::Utf8 { certain } => {
                 let (good, rest_is_wrong) = match str::from_utf8(&self.raw) {
                     Ok(text) => (text.len(), false),
-                    // The rest of the character may be in the next chunk.
+                    // An incomplete character at the end of the chunk is an error only at the end of the file, because
+                    // its other bytes may be in the next chunk.
                     Err(error) => (
                         error.valid_up_to(),
                         error.error_len().is_some() || self.is_at_eof,
@@ -218,7 +221,7 @@ pub fn named(path: &Path) -> String {
     }
 }
 
-/// A file as bytes.
+/// Opens a file for reading its raw bytes. The path `-` means stdin.
 pub fn open(path: &Path) -> Result<Box<dyn Read>, CliError> {
     if path == Path::new("-") {
         return Ok(Box::new(io::stdin()));
@@ -229,7 +232,7 @@ pub fn open(path: &Path) -> Result<Box<dyn Read>, CliError> {
     }
 }
 
-/// A whole file as text.
+/// Reads a whole file and decodes it to UTF-8. Prints a note if the encoding had to be guessed.
 pub fn whole(path: &Path) -> Result<String, CliError> {
     if path.is_dir() {
         let reason = format!("{} is a directory, not a file", path.display());
@@ -253,7 +256,7 @@ pub fn total_bytes<'a>(files: impl IntoIterator<Item = &'a Path>) -> Option<u64>
         .sum()
 }
 
-/// The failure for a file with invalid content, or one that cannot be opened.
+/// Converts an I/O error into the `CliError` for a file that has invalid content or cannot be read.
 pub fn unreadable(path: &Path, source: io::Error) -> CliError {
     let name = named(path);
     if source.kind() == io::ErrorKind::InvalidData {

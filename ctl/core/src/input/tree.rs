@@ -54,7 +54,8 @@ impl<'de> Visitor<'de> for StrictJsonVisitor {
         self.visit_f64(value as f64)
     }
 
-    /// `24.0` is an integer, as written by programs that have only floats.
+    /// Converts a whole number such as `24.0` to an integer, because programs that have only floats write integers that
+    /// way.
     fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
         if value.fract() == 0.0
             && (0.0..1e15).contains(&value)

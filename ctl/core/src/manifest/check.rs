@@ -9,7 +9,8 @@ use super::unwrapped::UnwrappedDocument;
 use super::{DocumentLocation, Key, Kind, ManifestDocument, Paths, ValidationError, without_nulls};
 use crate::marks;
 
-/// Validates every field; `tenant` is the default tenant. Also returns how a document of another system was converted.
+/// Validates every field of a document; `tenant` is the default tenant. Returns the validated document and, for a
+/// document of another system, a note on how it was converted.
 pub(super) fn validate_document(
     unwrapped: UnwrappedDocument,
     tenant: Option<&Name>,
@@ -24,7 +25,8 @@ pub(super) fn validate_document(
         paths,
         conversion,
     } = unwrapped;
-    // The API would take and ignore it.
+    // Take `status` out of the fields, because the API would accept and ignore it. The block and the marks in it become
+    // request fields below.
     let status = fields.remove("status").unwrap_or_default();
     let status = block.map_or(
         status,
@@ -84,7 +86,8 @@ pub(super) fn validate_document(
     }
 }
 
-/// The block and aliases in a document's status, as request fields, so that an object recreated from it gets the same.
+/// Converts the block and aliases in a document's status to request fields, so that an object created from the document
+/// gets the same block and aliases.
 fn request_fields_from_status(
     kind: Kind,
     fields: &Map<String, Value>,
@@ -95,7 +98,8 @@ fn request_fields_from_status(
     if kind == Kind::Pool && status["aliases"].is_array() {
         assigned.insert("aliases".to_owned(), status["aliases"].clone());
     }
-    // A child pool with several blocks lists them itself.
+    // Take a child pool's block from the status only if the document has no `cidrs`. A child pool with several blocks
+    // lists them all there.
     let has_cidrs = fields.get("cidrs").is_some_and(Value::is_array);
     let block = match kind {
         Kind::Pool if is_child && !has_cidrs => &status["allocatedCIDRs"][0],
@@ -111,7 +115,7 @@ fn request_fields_from_status(
     assigned
 }
 
-/// The field errors of a problem, with each path as the file spells it.
+/// Converts the field errors of an API problem to validation errors, with each field's path as the file spells it.
 pub fn errors(
     location: &DocumentLocation,
     paths: &Paths,
@@ -137,7 +141,8 @@ pub fn errors(
         .collect()
 }
 
-/// A manifest needs a claim name, because it may be applied again.
+/// Parses the document's `name`. A manifest must name even its claims, so that applying it again finds the same
+/// objects.
 fn parse_required_name(
     location: &DocumentLocation,
     paths: &Paths,

@@ -8,7 +8,7 @@ use super::{DocumentLocation, Kind, Paths, ValidationError, milo};
 /// The accepted values of `apiVersion`.
 const API_VERSIONS: &[&str] = &["v1", "ipamd/v1"];
 
-/// Server-assigned and server-internal metadata.
+/// The `metadata` fields that a Kubernetes API server assigns or uses internally. They are ignored in a manifest.
 const METADATA_IGNORED: &[&str] = &[
     "uid",
     "resourceVersion",
@@ -21,10 +21,12 @@ const METADATA_IGNORED: &[&str] = &[
     "finalizers",
 ];
 
-/// kubectl's own annotation, which may exceed the size limit of annotations.
+/// The annotation in which kubectl records its last apply. It is dropped from a manifest, because it may exceed the
+/// size limit of annotations.
 const LAST_APPLIED_ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// Takes a document out of its envelope.
+/// Determines a document's kind, and flattens its Kubernetes envelope (`metadata` and `spec`), if it has one, to API
+/// fields.
 pub(super) fn unwrap_document(
     location: DocumentLocation,
     value: Value,
@@ -103,9 +105,10 @@ fn infer_kind(fields: &Map<String, Value>) -> Option<Kind> {
     }
 }
 
-/// Describes the `apiVersion` or kind of another system's document.
+/// Returns the error text for a document of another known system, such as Calico: which system it is from, and what to
+/// do instead. Returns `None` for an unknown system.
 pub fn foreign_kind_hint(api_version: Option<&str>, kind: &str) -> Option<String> {
-    // Core Kubernetes kinds have a version and no group.
+    // The group is empty for core Kubernetes kinds, whose `apiVersion` is only a version.
     let (group, _) = api_version?.split_once('/').unwrap_or_default();
     let (system, way) = match (group, kind) {
         ("", "Node") => (
@@ -138,7 +141,7 @@ pub fn foreign_kind_hint(api_version: Option<&str>, kind: &str) -> Option<String
     Some(format!("is {kind:?} of {system}; {way}"))
 }
 
-/// Unwraps an ipamd document. Its namespace is the tenant.
+/// Unwraps an ipamd document that has a Kubernetes envelope. `metadata.namespace` names the tenant.
 fn unwrap_native_document(
     location: DocumentLocation,
     kind: Kind,
@@ -196,7 +199,7 @@ fn unwrap_native_document(
     })
 }
 
-/// Splits the envelope into metadata and spec. `status` is ignored, and any other key is an error.
+/// Splits the envelope into metadata, spec and status. `status` is not checked, and any other key is an error.
 pub(super) fn split_envelope(
     location: &DocumentLocation,
     mut fields: Map<String, Value>,

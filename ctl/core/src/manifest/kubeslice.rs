@@ -10,7 +10,8 @@ use serde_json::{Map, Value, json};
 use super::unwrapped::{KubernetesEnvelope, UnwrappedDocument};
 use super::{DocumentLocation, Kind, ValidationError};
 
-/// A field that is this close to a stored one is a mistake. `KubeSlice` has none.
+/// The largest edit distance at which an unknown `spec` field counts as a misspelling of a field that ipamd stores. No
+/// other real `KubeSlice` field is that close.
 const MISSPELLING_EDITS_MAX: usize = 2;
 
 /// Whether the document is a `SliceConfig`.
@@ -19,7 +20,8 @@ pub(super) fn is_slice_config(api_version: Option<&str>, kind: &str) -> bool {
     kind == known.name && api_version.is_none_or(|it| it == known.api_version())
 }
 
-/// A slice, its pool, and the claims of its clusters. `default_tenant` is that of the command line.
+/// Converts a `SliceConfig`. Returns the parsed slice, the document of its pool, and a claim document for each of its
+/// clusters. `default_tenant` is the tenant from the command line.
 pub(super) fn unwrap_slice_config(
     location: &DocumentLocation,
     envelope: KubernetesEnvelope,
@@ -28,7 +30,8 @@ pub(super) fn unwrap_slice_config(
     let KubernetesEnvelope {
         metadata, mut spec, ..
     } = envelope;
-    // The tenants `kubeslice-PROJECT` and `PROJECT` both have that namespace.
+    // Prefer the default tenant if the document's namespace is that tenant's. The namespace alone is ambiguous: the
+    // tenants `kubeslice-PROJECT` and `PROJECT` both map to `kubeslice-PROJECT`.
     let is_default = |namespace: &String| {
         default_tenant.is_some_and(|tenant| slice_ipam::namespace(tenant) == *namespace)
     };

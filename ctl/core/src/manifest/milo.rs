@@ -70,7 +70,7 @@ pub(super) fn unwrap_milo_document(
             .map(|one| ValidationError::field(&location, &one.field, &one.problem, &one.allowed))
             .collect::<Vec<_>>()
     })?;
-    // A claim of a class from a running Milo stays in its pool.
+    // If a claim of a class was saved from a running Milo, create it in the pool in which it already has its block.
     let (pool, block) = (&status["poolRef"]["name"], &status["allocatedCIDR"]);
     if translation.fields.contains_key("class") && pool.is_string() && block.is_string() {
         translation.defaults.insert("pool".to_owned(), pool.clone());
@@ -84,14 +84,16 @@ pub(super) fn unwrap_milo_document(
         tenant: None,
         fields: translation.fields,
         defaults: translation.defaults,
-        // An object that was saved from Milo or kubectl keeps its block.
+        // An object that was saved from Milo or with kubectl records its block. Keep that block, so that ipamd
+        // allocates the same addresses.
         block: Saved::of(&object).map(|saved| saved.block),
         paths: translation.paths,
         conversion: Some(conversion),
     })
 }
 
-/// A pool that has a scope but no classes gets a space of that name, in which `import --from milo` finds it.
+/// Moves a pool that has a scope but no classes into a space named after the scope. `import --from milo` looks for the
+/// pool in that space.
 fn derive_space_from_scope(mut pool: Translation, object: &Value) -> Translation {
     let has_classes = ["classes", "carvedFor"]
         .iter()
@@ -104,7 +106,8 @@ fn derive_space_from_scope(mut pool: Translation, object: &Value) -> Translation
     pool
 }
 
-/// Checks that an existing claim is the one that an `IPClaim` describes, and does not merely have its name in ipamd.
+/// Checks that the existing claim belongs to the `IPClaim` that `fields` describe. A claim of another namespace or
+/// owner can have the same name in ipamd.
 pub fn require_same_claim(fields: &Map<String, Value>, existing: &Value) -> Result<(), Problem> {
     let Some(namespace) = fields
         .get("annotations")
@@ -114,7 +117,8 @@ pub fn require_same_claim(fields: &Map<String, Value>, existing: &Value) -> Resu
     };
     let holder = match existing["annotations"].get(NAMESPACE_ANNOTATION) {
         Some(other) if other != namespace => format!("the namespace {other}"),
-        // A claim from a manifest of an earlier version has no namespace yet.
+        // A claim without the namespace annotation may come from a manifest applied by an earlier version. Refuse it
+        // only if it has an owner and the document has none.
         None if existing.get("owner").is_some() && !fields.contains_key("owner") => {
             format!("the owner {}", existing["owner"])
         }

@@ -50,7 +50,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The word in messages and names.
+    /// The kind's lowercase name, as used in messages and object names.
     pub fn word(self) -> &'static str {
         match self {
             Self::Tenant => "tenant",
@@ -60,7 +60,7 @@ impl Kind {
         }
     }
 
-    /// The fields of its documents.
+    /// Returns the API fields that a document of this kind may have.
     pub fn fields(self) -> Fields {
         match self {
             Self::Tenant => TenantCreate::FIELDS,
@@ -71,14 +71,14 @@ impl Kind {
     }
 }
 
-/// The location of a document.
+/// Where a document is in the input files, for error messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DocumentLocation {
-    /// The file as it was named; `stdin` for `-`.
+    /// The file's name as the user gave it, or `stdin` for `-`.
     pub file: String,
-    /// Its number in the file, from 1.
+    /// The document's number in the file, from 1.
     pub document: usize,
-    /// Its position in a list, from 1, if it is in one.
+    /// The item's position in its list, from 1. `None` if the document is not a list.
     pub item: Option<usize>,
 }
 
@@ -92,14 +92,14 @@ impl fmt::Display for DocumentLocation {
     }
 }
 
-/// The identity of an object.
+/// Identifies the object that a document describes, by kind, tenant and name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key {
-    /// Its kind.
+    /// The object's kind.
     pub kind: Kind,
-    /// Its tenant; for a tenant, its own name.
+    /// The object's tenant. For a tenant, this is the tenant's own name.
     pub tenant: Name,
-    /// Its name.
+    /// The object's name.
     pub name: Name,
 }
 
@@ -126,21 +126,23 @@ impl fmt::Display for Key {
 /// A validated document.
 #[derive(Debug, Clone)]
 pub struct ManifestDocument {
-    /// Its location.
+    /// Where the document is in the input files.
     pub location: DocumentLocation,
-    /// The object that it describes.
+    /// The object that the document describes.
     pub key: Key,
-    /// The fields of the API, and `null` for those that are to be reset.
+    /// The document's fields, under their API names. A field that is to be reset has the value `null`.
     pub fields: Map<String, Value>,
-    /// Further fields for its creation.
+    /// Additional API fields that are sent only when the object is created.
     pub defaults: Map<String, Value>,
-    /// The block in its status, as request fields.
+    /// The request fields derived from the document's status: the allocated block, a claim's pool, and a pool's
+    /// aliases. They apply when the object is created.
     pub assigned: Map<String, Value>,
-    /// The paths of the fields in the file.
+    /// Maps each API field to its path in the file, such as `name` to `metadata.name`, for error messages.
     pub paths: Paths,
 }
 
-/// Request fields that the allocated block makes redundant.
+/// The request fields that say how to choose a block. They are dropped if the document's status names the allocated
+/// block.
 const BLOCK_REQUEST_FIELDS: &[&str] = &["prefixLength", "cidr", "within", "poolSelector"];
 
 impl ManifestDocument {
@@ -161,7 +163,8 @@ impl ManifestDocument {
         fields
     }
 
-    /// The merge patch that gives an existing object the document's fields. It has only those that differ.
+    /// Returns the merge patch that makes the existing object `shown` match the document. The patch has only the fields
+    /// that differ.
     pub fn patch(&self, shown: &Value) -> Map<String, Value> {
         let fields = self.key.kind.fields();
         let before = self
@@ -190,7 +193,8 @@ impl ManifestDocument {
         patch
     }
 
-    /// An object with those marks of its status as fields that the document states, so that they can be compared.
+    /// Returns the object `shown`, with each editable mark that the document states copied from `status` to the top
+    /// level, so that the object can be compared with the document. Marks are listed in `EDITABLE_MARKS`.
     pub fn with_stated_marks(&self, shown: &Value) -> Value {
         let mut object = shown.clone();
         for mark in EDITABLE_MARKS
@@ -202,8 +206,8 @@ impl ManifestDocument {
         object
     }
 
-    /// The fields that apply to an existing object. If the object has the block in the document's status, the way in which either
-    /// was requested is ignored.
+    /// Returns the document's fields that apply to the existing object `shown`. If the object already has the block in
+    /// the document's status, the fields that say how to choose a block are left out.
     fn fields_for_existing_object(&self, shown: &Value) -> Map<String, Value> {
         let mut patch = self.fields.clone();
         let status = &shown["status"];
@@ -220,14 +224,16 @@ impl ManifestDocument {
         if self.key.kind == Kind::Pool {
             resize::remove_redundant_size_fields(&mut patch, shown);
         }
-        // The Kubernetes API keeps `spec.ownerRef` without making it the owner.
+        // Do not set the owner of a claim that was created through the Kubernetes API, which stores `spec.ownerRef`
+        // without making it the owner.
         if shown["annotations"][NAMESPACE_ANNOTATION].is_string()
             && shown["owner"].is_null()
             && self.paths.of("owner") == "spec.ownerRef"
         {
             patch.remove("owner");
         }
-        // This annotation also holds what kubectl has recorded about its own applies.
+        // Merge the metadata annotation instead of replacing it, because it also holds what kubectl has recorded about
+        // its own applies.
         let parsed = |all: &Value| serde_json::from_str(all[METADATA_ANNOTATION].as_str()?).ok();
         if let Some(annotations) = patch.get_mut("annotations")
             && annotations[METADATA_ANNOTATION] != shown["annotations"][METADATA_ANNOTATION]
@@ -240,7 +246,8 @@ impl ManifestDocument {
         patch
     }
 
-    /// For a block of a class from a running Milo: its class, and the document as a claim of its pool.
+    /// If the document is a claim of a class that was saved from a running Milo, returns the class's key, and a copy of
+    /// the document that names the claim's pool instead of the class.
     pub fn without_class(&self) -> Option<(Key, Self)> {
         let pool = self
             .defaults
@@ -259,7 +266,7 @@ impl ManifestDocument {
         Some((class, plain))
     }
 
-    /// The document of a drained pool, without the drain.
+    /// If the document describes a pool with `drain: true`, returns a copy without that field.
     pub fn undrained(&self) -> Option<Self> {
         let is_drained = self.fields.get("drain") == Some(&Value::Bool(true));
         let mut open = (self.key.kind == Kind::Pool && is_drained).then(|| self.clone())?;
@@ -267,13 +274,14 @@ impl ManifestDocument {
         Some(open)
     }
 
-    /// The pool whose VLAN it shares.
+    /// Returns the pool whose VLAN this document's pool shares (`vlan.sameAs`), if any.
     pub fn vlan_source(&self) -> Option<Key> {
         let name = self.fields.get("vlan")?["sameAs"].as_str()?;
         Key::pool(self.key.tenant.as_str(), name)
     }
 
-    /// The pool that it allocates from, if it names one; for a class, its parent.
+    /// Returns the object that this document depends on, if it names one: a claim's pool, or the parent of a pool or
+    /// class.
     pub fn source(&self) -> Option<Key> {
         let field = match self.key.kind {
             Kind::Tenant => return None,
@@ -321,9 +329,9 @@ impl ValidationError {
 /// The documents that were read from files.
 #[derive(Debug)]
 pub struct Loaded {
-    /// In creation order.
+    /// The validated documents, in the order in which their objects must be created.
     pub documents: Vec<ManifestDocument>,
-    /// The slices among them.
+    /// The `SliceConfig` documents in the files. Their pools and claims are also in `documents`.
     pub slices: Vec<Slice>,
     /// The names of the files without any document.
     pub empty: Vec<String>,
@@ -332,11 +340,11 @@ pub struct Loaded {
 /// The documents that one `SliceConfig` has become.
 #[derive(Debug)]
 pub struct Slice {
-    /// The `SliceConfig`.
+    /// The parsed `SliceConfig`.
     pub manifest: SliceManifest,
-    /// Its pool.
+    /// The key of the slice's pool.
     pub pool: Key,
-    /// The claims of its clusters.
+    /// The keys of the claims for the slice's clusters.
     pub claims: BTreeSet<Key>,
 }
 
@@ -397,7 +405,7 @@ pub fn fields_of(item: &Value) -> Result<Map<String, Value>, String> {
         item: None,
     };
     let mut item = item.clone();
-    // The name is already resolved.
+    // Drop `generateName`, which the envelope would refuse: the item's name is already resolved.
     if let Some(Value::Object(metadata)) = item.get_mut("metadata") {
         metadata.remove("generateName");
     }
@@ -410,13 +418,13 @@ pub fn fields_of(item: &Value) -> Result<Map<String, Value>, String> {
     }
 }
 
-/// The valid documents, with the errors and notes of all.
+/// The result of validating all documents: the valid documents, the errors of the invalid ones, and notes for the user.
 #[derive(Debug, Default)]
 struct ManifestValidationResult {
     documents: Vec<ManifestDocument>,
     slices: Vec<Slice>,
     errors: Vec<ValidationError>,
-    /// How documents of other systems were converted.
+    /// Notes for the user: how documents of other systems were converted, and which documents were skipped.
     notes: Vec<String>,
 }
 

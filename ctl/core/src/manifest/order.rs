@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use super::{Key, Kind, ManifestDocument, ValidationError};
 
-/// An error for each duplicate document, with the location of the first.
+/// Returns an error for each document that describes the same object as an earlier document, with the earlier
+/// document's location.
 pub(super) fn duplicate_document_errors(documents: &[ManifestDocument]) -> Vec<ValidationError> {
     let mut first: BTreeMap<&Key, &ManifestDocument> = BTreeMap::new();
     let mut errors = Vec::new();
@@ -39,7 +40,7 @@ pub(super) fn sort_by_dependency(mut documents: Vec<ManifestDocument>) -> Vec<Ma
     documents
 }
 
-/// Moves a pool whose VLAN another one shares before that one, together with its ancestors.
+/// Reorders the documents so that a pool comes after the pool whose VLAN it shares, and after that pool's ancestors.
 fn with_vlan_sources_first(documents: Vec<ManifestDocument>) -> Vec<ManifestDocument> {
     let keys: Vec<Key> = documents.iter().map(|it| it.key.clone()).collect();
     let mut waiting: BTreeMap<Key, ManifestDocument> =
@@ -58,7 +59,7 @@ fn with_vlan_sources_first(documents: Vec<ManifestDocument>) -> Vec<ManifestDocu
     sorted
 }
 
-/// How many of its ancestors are among the documents.
+/// Counts the ancestors of the pool or class `key`, as far as the documents name them.
 fn count_ancestors(key: &Key, parents: &BTreeMap<Key, Option<Key>>) -> usize {
     let mut depth = 0;
     let mut at = key;

@@ -14,7 +14,7 @@ use crate::output;
 /// The file extensions that are read in a directory.
 const MANIFEST_FILE_EXTENSIONS: &[&str] = &["yaml", "yml", "json", "jsonl"];
 
-/// The documents in some files.
+/// The unvalidated documents that were read from the input files.
 #[derive(Debug, Default)]
 pub(super) struct LoadedManifests {
     pub(super) documents: Vec<(DocumentLocation, Value)>,
@@ -90,7 +90,7 @@ fn list_manifest_files(folder: &Path) -> Result<Vec<PathBuf>, CliError> {
     Ok(paths)
 }
 
-/// The documents of a text.
+/// Parses the documents of `text`, and appends each to `into` with its location in `file`.
 pub(super) fn parse_manifest_documents(
     file: &str,
     text: &str,

@@ -7,7 +7,8 @@ use serde_json::{Map, Value};
 /// The fields that give a pool its blocks.
 const POOL_BLOCK_FIELDS: [&str; 3] = ["cidrs", "cidr", "prefixLength"];
 
-/// The resize that a patch asks for. A pool never moves to wholly different addresses in this way.
+/// Returns the resize request that applies a patch's change of the pool's blocks, or `None` if the patch needs no
+/// resize. A change of `cidrs` to wholly different addresses never counts as a resize.
 pub fn request(patch: &Map<String, Value>, pool: &Value) -> Option<PoolResize> {
     let (held, is_child) = (
         parse_sorted_blocks(&pool["status"]["allocatedCIDRs"]),
@@ -21,7 +22,8 @@ pub fn request(patch: &Map<String, Value>, pool: &Value) -> Option<PoolResize> {
             ..PoolResize::default()
         });
     };
-    // An edit adds and removes whole CIDRs of a root pool.
+    // A new block needs a resize only if it overlaps a current block. A root pool's unchanged CIDR does not count,
+    // because an ordinary edit can add and remove whole CIDRs of a root pool.
     let needs_resize = |new: &Prefix| {
         held.iter()
             .any(|old| old.overlaps(*new) && (is_child || old != new))
@@ -32,7 +34,8 @@ pub fn request(patch: &Map<String, Value>, pool: &Value) -> Option<PoolResize> {
     })
 }
 
-/// Removes the fields that only describe a child pool's present blocks in another way. An edit would refuse them.
+/// Removes a child pool's block fields from the patch if they only restate the pool's current blocks. An edit that
+/// contained these fields would be refused.
 pub(super) fn remove_redundant_size_fields(patch: &mut Map<String, Value>, pool: &Value) {
     let held = parse_sorted_blocks(&pool["status"]["allocatedCIDRs"]);
     let has_settings = json_array_items(patch.get("cidrs")).any(Value::is_object);
@@ -57,7 +60,7 @@ fn blocks_in_patch(patch: &Map<String, Value>) -> Option<Vec<Prefix>> {
         .map(parse_sorted_blocks)
 }
 
-/// The blocks of a CIDR, or of a list of CIDRs in their short or long form, sorted.
+/// Parses one CIDR or a list of CIDRs into sorted blocks. Each CIDR is a string, or an object with the field `cidr`.
 fn parse_sorted_blocks(value: &Value) -> Vec<Prefix> {
     let all = json_array_items(Some(value)).chain([value]);
     let mut blocks: Vec<Prefix> = all

@@ -7,26 +7,27 @@ use super::{DocumentLocation, Kind, Paths};
 /// An unwrapped document that is not validated yet.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct UnwrappedDocument {
-    /// Its location.
+    /// Where the document is in the input files.
     pub(super) location: DocumentLocation,
-    /// Its kind.
+    /// The kind of object that the document describes.
     pub(super) kind: Kind,
-    /// Its tenant, if it names one.
+    /// The tenant that the document names, if any.
     pub(super) tenant: Option<String>,
-    /// The fields of the API.
+    /// The document's fields, under their API names.
     pub(super) fields: Map<String, Value>,
-    /// Further fields for its creation.
+    /// Additional API fields that are sent only when the object is created.
     pub(super) defaults: Map<String, Value>,
-    /// The block that it has in another system.
+    /// The block that the object already has in another system, such as Milo.
     pub(super) block: Option<Value>,
-    /// The paths of the fields in the file.
+    /// Maps each API field to its path in the file, such as `name` to `metadata.name`, for error messages.
     pub(super) paths: Paths,
-    /// How it was converted, if it is from another system.
+    /// For a document of another system, the text that names the original in the conversion note, such as
+    /// `IPPool public`.
     pub(super) conversion: Option<String>,
 }
 
 impl UnwrappedDocument {
-    /// A document that has only these fields.
+    /// Creates a document with these fields, and without defaults, a block, field paths or a conversion note.
     pub(super) fn new(
         location: DocumentLocation,
         kind: Kind,
@@ -46,7 +47,7 @@ impl UnwrappedDocument {
     }
 }
 
-/// The relevant parts of an envelope.
+/// The parts of a document's Kubernetes envelope that `ipamctl` uses.
 #[derive(Debug)]
 pub(super) struct KubernetesEnvelope {
     pub(super) metadata: ManifestMetadata,
@@ -55,7 +56,7 @@ pub(super) struct KubernetesEnvelope {
     pub(super) status: Value,
 }
 
-/// The relevant metadata.
+/// The fields of a document's `metadata` that `ipamctl` uses.
 #[derive(Debug)]
 pub(super) struct ManifestMetadata {
     pub(super) name: Option<Value>,

@@ -1,4 +1,5 @@
-//! The VLAN of a pool's manifest. The server keeps the field, the label and the parameter equal, so they are patched together.
+//! Handles the VLAN in a pool's manifest. The server keeps the field `vlan`, the label `vlan` and the parameter `vlan`
+//! equal, so a patch must change them together.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,8 @@ use serde_json::{Value, json};
 
 use crate::vlans::{MIRROR_FIELDS, keep_vlan_label, restate_vlan_keys};
 
-/// Corrects the `patch` from the pool as `shown` to the `stated` fields, so that a second run changes nothing.
+/// Corrects the VLAN in `patch`, which changes the pool `shown` to the manifest's `stated` fields, so that applying the
+/// manifest a second time changes nothing.
 pub(super) fn correct_patch(patch: &mut Document, stated: &Document, shown: &Value) {
     let (request, status) = (stated.get(KEY), &shown["status"]);
     if shown[KEY].is_number() && stated.get("labels").is_some_and(Value::is_null) {
@@ -27,7 +29,8 @@ pub(super) fn correct_patch(patch: &mut Document, stated: &Document, shown: &Val
     }
 }
 
-/// Saved pools with one ID in one domain have shared it, and so do their copies.
+/// Marks the VLAN ID as shared in saved pools that have the same ID in the same VLAN domain, so that the pools created
+/// from these documents may share the ID too.
 pub(super) fn mark_shared_ids<'a>(documents: impl Iterator<Item = &'a mut Value>) {
     let mut groups = BTreeMap::<_, Vec<&mut Value>>::new();
     for saved in documents {

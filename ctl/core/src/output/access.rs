@@ -4,7 +4,7 @@ use api::views::{Binding, Change, PassStatus, Role, Token};
 
 use super::{Column, Row, columns, shown};
 
-/// `user@acme (pools lab web), viewer`
+/// Formats access roles for a table cell, such as `user@acme (pools lab web), viewer`.
 pub fn roles(roles: &[Role]) -> String {
     let text = |role: &Role| {
         let tenant = role.tenant.as_ref().map(|tenant| format!("@{tenant}"));

@@ -5,7 +5,8 @@ const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 const YEAR: u64 = 365 * DAY;
 
-/// Formats seconds with the two largest units while the first is small, else with the first alone.
+/// Formats a number of seconds. Uses two units while the count of the larger unit is small (`3m12s`), and otherwise one
+/// unit (`45m`).
 pub fn span(seconds: u64) -> String {
     match seconds {
         0..120 => format!("{seconds}s"),

@@ -24,35 +24,35 @@ pub use rows::placement;
 pub use table::{Column, column, columns, filled_column, optional_column, wide_column};
 pub use tree::TreeRows;
 
-/// Something that can be shown as a row.
+/// An API object that can be printed as a row of a table.
 pub trait Row: Serialize {
-    /// Its columns.
+    /// The columns of the table for this type.
     const COLUMNS: &'static [Column];
 
     /// What `-o name` prints.
     fn name(&self) -> String;
 
-    /// One cell for each column; `now_ms` is for ages.
+    /// Returns one cell for each column. `now_ms` is the current time, from which ages are computed.
     fn cells(&self, now_ms: u64) -> Vec<String>;
 
-    /// Its tenant, in a list over all tenants.
+    /// The object's tenant, which a list across all tenants shows in its first column.
     fn tenant(&self) -> Option<&Name> {
         None
     }
 }
 
-/// A cell for an optional value.
+/// Formats an optional value as a table cell, which is empty for `None`.
 pub fn shown(value: Option<impl ToString>) -> String {
     value.map_or_default(|value| value.to_string())
 }
 
-/// Values in one cell.
+/// Joins values with commas, for one table cell.
 pub fn joined<T: ToString>(values: &[T]) -> String {
     let values: Vec<String> = values.iter().map(T::to_string).collect();
     values.join(",")
 }
 
-/// A list as a document.
+/// The shape in which a list is printed as JSON or YAML.
 #[derive(Debug, Serialize)]
 struct ListDocument<'a, T> {
     items: &'a [T],
@@ -73,7 +73,7 @@ impl Output {
         self.format
     }
 
-    /// Prints to stdout, with color only on a terminal and without `NO_COLOR`.
+    /// Creates an output that prints to stdout. It uses color only on a terminal, and only if `NO_COLOR` is not set.
     pub fn new(format: Format) -> Self {
         let no_color = env::var_os("NO_COLOR");
         Self {
@@ -82,7 +82,7 @@ impl Output {
         }
     }
 
-    /// One object.
+    /// Prints one object in the selected format.
     pub fn one<T: Row>(self, item: &T) -> Result<(), CliError> {
         let text = match self.format {
             Format::Json => to_pretty_json(item)?,
@@ -94,7 +94,8 @@ impl Output {
         write(&text)
     }
 
-    /// One object, with further columns for those of the `details` that have a value.
+    /// Prints one object. A table gets an extra column for each entry of `details` (title, value) whose value is not
+    /// empty.
     pub fn one_with_details<T: Row>(
         self,
         item: &T,
@@ -108,7 +109,7 @@ impl Output {
         })
     }
 
-    /// Prints a list. An empty list is noted on stderr, since it prints nothing.
+    /// Prints a list. An empty table prints nothing on stdout, so "nothing found" goes to stderr.
     pub fn list<T: Row>(self, items: &[T], revision: Option<u64>) -> Result<(), CliError> {
         self.print_items(items, revision, |shown| shown.render_rows(items))
     }
@@ -138,7 +139,8 @@ impl Output {
         write(&text)
     }
 
-    /// Prints a document that has its own human-readable text.
+    /// Prints an object that has its own human-readable text. `text` renders the table formats, and receives true for
+    /// `-o wide`.
     pub fn document<T: Serialize>(
         self,
         item: &T,
@@ -155,7 +157,7 @@ impl Output {
         write(&text)
     }
 
-    /// As [`Self::render_rows`], each name after its tenant's, as `TENANT/NAME`.
+    /// Like [`Self::render_rows`], but with the tenant as the first column. With `-o name`, each line is `TENANT/NAME`.
     fn render_rows_with_tenants<T: Row>(self, items: &[T]) -> String {
         let tenant = |item: &T| item.tenant().map_or_else(String::new, Name::to_string);
         if self.format == Format::Name {
@@ -191,7 +193,7 @@ impl Output {
 
 /// Prints raw text, such as a completion script.
 pub fn write(text: &str) -> Result<(), CliError> {
-    // A closed pipe is not an error: `ipamctl claim list | head`.
+    // Ignore a closed pipe, as in `ipamctl claim list | head`.
     write_next(text).map(|_| ())
 }
 
@@ -213,7 +215,7 @@ pub fn write_next(text: &str) -> Result<bool, CliError> {
 
 /// Prints a note on stderr, with control characters escaped.
 pub fn note(text: &str) {
-    // A failure to write to stderr cannot be reported.
+    // Ignore a failure to write to stderr, because there is nowhere to report it.
     writeln!(io::stderr().lock(), "{}", printable(text)).ok();
 }
 
@@ -228,7 +230,7 @@ fn to_pretty_json<T: Serialize>(item: &T) -> Result<String, CliError> {
     Ok(text + "\n")
 }
 
-/// A document as YAML.
+/// Serializes an object as a YAML document.
 pub fn yaml<T: Serialize>(item: &T) -> Result<String, CliError> {
     crate::yaml::write(item).map_err(|error| CliError::File(format!("cannot write YAML: {error}")))
 }

@@ -15,7 +15,7 @@ const DIFFERENCE_COLUMNS: &[Column] = columns!("POOL" "FIELD" "BEFORE" "AFTER");
 /// Maximum number of holders that are shown, unless the output is wide.
 const HOLDERS_SHOWN_MAX: usize = 20;
 
-/// The change as text; empty if nothing changes.
+/// Renders a change of the address plan as text. Returns an empty string if nothing changes.
 pub fn render(change: &PlanChange, wide: bool) -> String {
     if change.after.is_empty() {
         return String::new();
@@ -102,7 +102,7 @@ fn is_child_pool(pool: &PlanPool, of: &PlanPool) -> bool {
     parent.is_some_and(|parent| parent.tenant.is_none() && parent.name == of.name.as_str())
 }
 
-/// Pools nest at most 16 deep, which bounds the recursion.
+/// Appends the rows of `pool` and its descendants. Pools nest at most 16 deep, which bounds the recursion.
 fn push_subtree_rows(
     rows: &mut Vec<Vec<String>>,
     pools: &[PlanPool],

@@ -174,7 +174,8 @@ impl Row for Claim {
             shown(self.owner.as_ref()),
             format!("{:?}", status.phase),
             format_time_remaining(status.expires_at, now_ms),
-            // A rename starts a generation, but the claim is as old as before.
+            // Count the age from the first allocation, unless the block has returned after a release. A rename starts a
+            // new generation, but does not make the claim younger.
             format_age(
                 if status.returned {
                     status.allocated_at
@@ -251,7 +252,8 @@ impl Row for Allocation {
             .or(self.child.as_ref())
             .map(ToString::to_string);
         let other = self.tenant.as_ref();
-        // For a reserved block, a list across all tenants shows the pool's tenant.
+        // Do not show the tenant as the holder of a reserved block: in a list across all tenants, `tenant` is then only
+        // the pool's tenant.
         let other = other.filter(|_| self.purpose != Purpose::Reservation);
         let holder = own.or_else(|| other.map(|tenant| format!("tenant {tenant}")));
         vec![
@@ -274,7 +276,8 @@ impl Row for Allocation {
     }
 }
 
-/// Why a claim may hold an address that its pool reserves.
+/// Returns the PLACEMENT cell, which says why a claim may hold an address that its pool reserves. `None` for an
+/// ordinary claim.
 pub fn placement(claim: &Claim) -> Option<&'static str> {
     claim
         .router
@@ -291,12 +294,12 @@ fn format_time_remaining(end: Option<Time>, now_ms: u64) -> String {
     end.map_or_else(String::new, |end| age::since(now_ms, end.0))
 }
 
-/// `0.2500` as `25.00%`.
+/// Formats a ratio as a percentage: `0.2500` becomes `25.00%`.
 pub(super) fn format_percent(ratio: Ratio) -> String {
     format!("{}.{:02}%", ratio.0 / 100, ratio.0 % 100)
 }
 
-/// `used`, or `used/limit`.
+/// Formats a quota's usage as `used/limit`, or as `used` if there is no limit.
 fn format_quota_usage(used: u64, limit: Option<u64>) -> String {
     match limit {
         Some(limit) => format!("{used}/{limit}"),

@@ -4,23 +4,24 @@ use std::borrow::Cow;
 
 use crate::sanitize::printable;
 
-/// Between two columns.
+/// The spaces between two columns.
 const COLUMN_SEPARATOR: &str = "   ";
-/// In a cell that has nothing to show.
+/// The text of a cell that has no value.
 const EMPTY_CELL: &str = "-";
 
 /// A column of a table.
 #[derive(Debug, Clone, Copy)]
 pub struct Column {
-    /// Its title.
+    /// The column's heading.
     pub title: &'static str,
-    /// Only in wide tables.
+    /// Whether the column is always shown with `-o wide`. Without that format, it is shown only as `filled` allows.
     pub wide: bool,
-    /// In every table in which a row has a value in it. Without `wide`, only in those.
+    /// Whether the column is shown in every format as soon as a row has a value in it. Unless `wide` is set too, the
+    /// column is hidden while it is empty.
     pub filled: bool,
 }
 
-/// A column of every table.
+/// A column that is always shown.
 pub const fn column(title: &'static str) -> Column {
     Column {
         title,
@@ -29,7 +30,7 @@ pub const fn column(title: &'static str) -> Column {
     }
 }
 
-/// A column of wide tables.
+/// A column that is shown only with `-o wide`.
 pub const fn wide_column(title: &'static str) -> Column {
     Column {
         title,
@@ -38,7 +39,7 @@ pub const fn wide_column(title: &'static str) -> Column {
     }
 }
 
-/// A column that appears only if it has a value, even in wide tables.
+/// A column that is shown only if a row has a value in it, even with `-o wide`.
 pub const fn optional_column(title: &'static str) -> Column {
     Column {
         title,
@@ -47,7 +48,7 @@ pub const fn optional_column(title: &'static str) -> Column {
     }
 }
 
-/// A column of wide tables, and of other tables if it has a value.
+/// A column that is always shown with `-o wide`, and otherwise only if a row has a value in it.
 pub const fn filled_column(title: &'static str) -> Column {
     Column {
         title,
@@ -56,7 +57,8 @@ pub const fn filled_column(title: &'static str) -> Column {
     }
 }
 
-/// The columns of a table: regular ones, then wide ones, then those that appear if they have a value.
+/// Builds the columns of a table from their titles. The regular columns come first, then the groups `wide`, `optional`
+/// and `filled`, which use `wide_column`, `optional_column` and `filled_column`.
 #[macro_export]
 macro_rules! columns {
     ($($title:literal)* $(; wide $($wide:literal)*)? $(; optional $($optional:literal)*)? $(; filled $($filled:literal)*)?) => {
@@ -121,7 +123,8 @@ fn printable_cell(row: &[String], index: usize) -> Cow<'_, str> {
     }
 }
 
-/// The last column is not padded, so that no line ends in spaces.
+/// Formats one line of a table, padding each cell to its column's width. The last cell is not padded, so that no line
+/// ends in spaces.
 fn format_table_line(cells: &[&str], widths: &[usize], colour: bool) -> String {
     let mut line = String::new();
     for (position, text) in cells.iter().enumerate() {

@@ -15,15 +15,15 @@ pub struct TreeRows {
 }
 
 impl TreeRows {
-    /// The tree as a table. HELD counts what claims hold in the pool and its descendants.
+    /// Renders a pool tree as a table. The column HELD counts what claims hold in a pool and its descendants.
     pub fn render(root: &TreeNode, wide: bool) -> String {
         let mut rows = Self::default();
         rows.push_subtree_rows(root, "", "");
         table::render(POOL_TREE_COLUMNS, &rows.rows, wide, false)
     }
 
-    /// `branch` is the prefix of the node's own name, and `indent` that of its children. Pools nest at most 16 deep, which bounds
-    /// the recursion.
+    /// Appends the rows of `node` and its descendants. `branch` is the prefix of the node's own name, and `indent` is
+    /// the prefix for its children. Pools nest at most 16 deep, which bounds the recursion.
     fn push_subtree_rows(&mut self, node: &TreeNode, branch: &str, indent: &str) {
         let tenant = || {
             node.tenant

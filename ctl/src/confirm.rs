@@ -21,7 +21,7 @@ pub(crate) async fn confirm(what: &str, word: &str, yes: bool) -> Result<(), Cli
     }
 }
 
-/// Reads one line from the terminal.
+/// Prints `prompt` on stderr, and reads one line from stdin.
 pub(crate) async fn ask(prompt: String) -> Result<String, CliError> {
     let answer = tokio::task::spawn_blocking(move || {
         read_answer(&prompt, &mut io::stderr(), &mut io::stdin().lock())

@@ -13,7 +13,7 @@ static RUNNING_EDITOR_COUNT: AtomicUsize = AtomicUsize::new(0);
 pub(crate) struct EditorGuard(());
 
 impl EditorGuard {
-    /// Leaves Ctrl-C to an editor.
+    /// Creates a guard that leaves Ctrl-C to an editor until the guard is dropped.
     pub(crate) fn new() -> Self {
         RUNNING_EDITOR_COUNT.fetch_add(1, Ordering::SeqCst);
         Self(())
@@ -21,7 +21,8 @@ impl EditorGuard {
 
     /// Handles Ctrl-C again, after any signal that arrived while the editor ran has been consumed.
     pub(crate) async fn resume_interrupt_handling(self) {
-        // The first yield lets the runtime poll for signals, the second lets the waiting task see them.
+        // Yield twice while the guard still exists, so that a pending Ctrl-C is discarded. The first yield lets the
+        // runtime poll for signals, and the second lets `wait_for_interrupt` see them.
         for _ in 0..2 {
             tokio::task::yield_now().await;
         }
@@ -34,7 +35,7 @@ impl Drop for EditorGuard {
     }
 }
 
-/// Waits for a Ctrl-C that is meant for this command.
+/// Waits for a Ctrl-C, ignoring any that arrives while an editor is running.
 pub(crate) async fn wait_for_interrupt() -> io::Result<()> {
     loop {
         tokio::signal::ctrl_c().await?;

@@ -26,7 +26,8 @@ use args::Cli;
 ///
 /// This function is not `async`, because the caller would then compile every command's future again.
 pub fn run() -> i32 {
-    // Help is laid out only for a command line that is not run.
+    // Parse without the help layout first. Only if that fails, or help is requested, parse again with the layout to
+    // print the message.
     let cli = Cli::try_parse().unwrap_or_else(|error| {
         let command = match error.kind() {
             ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
@@ -40,7 +41,7 @@ pub fn run() -> i32 {
     match outcome {
         Ok(()) => 0,
         Err(failure) => {
-            // A failure to write to stderr cannot be reported.
+            // Ignore a failure to write to stderr, because there is nowhere to report it.
             failure.print(&mut io::stderr().lock()).ok();
             failure.exit_code()
         }
@@ -65,12 +66,13 @@ fn run_until_interrupted(cli: Cli) -> Result<(), CliError> {
             }),
         }
     });
-    // Dropping the runtime would wait for a thread that may still be blocked on stdin.
+    // Shut down without waiting: dropping the runtime would wait for a thread that may still be blocked on stdin.
     runtime.shutdown_background();
     outcome
 }
 
-/// Other tools read with `get` or `describe`. The command with the most similar spelling, `edit`, would be bad advice.
+/// Adds a tip to use `list` or `show` if the user typed a subcommand such as `get` or `describe`, as in other tools.
+/// clap would suggest the most similar spelling, `edit`, which is bad advice.
 fn with_tip(mut error: clap::Error) -> clap::Error {
     if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)
         && ["get", "describe", "ls", "list", "show", "view"].contains(&word.as_str())

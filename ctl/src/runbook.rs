@@ -17,7 +17,8 @@ pub(crate) fn runbook_markdown(alert: &str) -> Option<String> {
     ))
 }
 
-/// A heading of a single word is the name of an alert.
+/// Returns the heading and body of each runbook in the monitoring guide. A section is a runbook if its heading is a
+/// single word, the alert's name.
 fn runbook_sections() -> impl Iterator<Item = (&'static str, &'static str)> {
     let sections = MONITORING_GUIDE
         .split("\n## ")

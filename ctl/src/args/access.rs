@@ -8,7 +8,7 @@ use ctl_core::output;
 use ctl_core::values::{TimeFlag, duration, time};
 use ipam_types::name::Name;
 
-/// The roles that `--pool` limits, unless the role `node` is granted too.
+/// The access roles that `--pool` limits. If the role `node` is granted too, `--pool` limits only that role.
 const WRITING_ROLES: [&str; 2] = ["user", "operator"];
 
 /// `token …`
@@ -104,6 +104,8 @@ pub(crate) struct RoleFlags {
 }
 
 impl RoleFlags {
+    /// Converts the flags to one request for each `--role`.
+    ///
     /// # Errors
     /// A restriction was given without a role that accepts it.
     pub(crate) fn requests(&self) -> Result<Vec<RoleRequest>, CliError> {

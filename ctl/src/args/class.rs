@@ -133,7 +133,7 @@ pub(crate) struct ReserveFlags {
     /// Never allocate this many blocks at the end of a pool
     #[arg(long = "reserve-trailing", value_name = "COUNT")]
     trailing: Option<u16>,
-    /// Prefix length of those blocks [default: single addresses]
+    /// Prefix length of reserved blocks [default: single addresses]
     #[arg(long = "reserve-length", value_parser = prefix_length, value_name = "LENGTH")]
     unit_length: Option<u8>,
 }
@@ -176,7 +176,8 @@ impl ClassCreate {
             family: to_api_enum(Some(self.family)),
             parent: self.parent.clone(),
             pool_per: self.pool_per.clone(),
-            // It exists for Milo's manifests, and adds nothing to a chain of classes.
+            // `unique_within` has no flag: the field exists for Milo's manifests, and adds nothing to a chain of
+            // classes.
             unique_within: Vec::new(),
             min_prefix_length: self.min_length,
             max_prefix_length: self.max_length,
@@ -212,7 +213,7 @@ impl ClassEdit {
     }
 }
 
-/// The scope that `--scope` flags state.
+/// Builds a scope from the `ROLE=VALUE` pairs of `--scope`. Refuses a role that is given twice.
 pub(crate) fn parse_scope_flags(pairs: &[(String, String)]) -> Result<Labels, CliError> {
     let mut scope = BTreeMap::new();
     for (role, value) in pairs {

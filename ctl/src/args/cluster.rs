@@ -73,7 +73,8 @@ pub(crate) enum ClusterCommand {
         /// With --end: whether the old cluster went on serving after the time that --status shows
         #[arg(long, value_name = "ANSWER", conflicts_with_all = ["files", "status"])]
         kept_serving: Option<KeptServing>,
-        /// With --end: ask nothing, even if hosts are silent or have conflicts
+        /// With --end: do not ask, even if hosts have not reported or have conflicts. Without --kept-serving, assumes
+        /// the answer no
         #[arg(long, short, conflicts_with_all = ["files", "status"])]
         yes: bool,
     },
@@ -121,13 +122,13 @@ pub(crate) enum ClusterCommand {
 /// Whether the old cluster went on serving after the restored state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum KeptServing {
-    /// It stopped then: open the pools
+    /// The old cluster stopped at that time: open the pools
     No,
-    /// It went on: open nothing
+    /// The old cluster went on serving: open no pool
     Yes,
-    /// Nobody knows: open nothing
+    /// You do not know: open no pool
     Unknown,
-    /// Agents or files have reported all that it allocated: open the pools
+    /// Agents or files have reported all that the old cluster allocated: open the pools
     Recorded,
 }
 

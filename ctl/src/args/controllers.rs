@@ -35,12 +35,12 @@ pub(crate) struct ControllerEditFlags {
 }
 
 impl ControllerEditFlags {
-    /// The whole new list, if the flags state it.
+    /// Returns the complete new list of controllers, if `--controller` or `--no-controllers` was given.
     pub(super) fn replacement(&self) -> Option<Vec<String>> {
         (self.no_controllers || !self.controller.is_empty()).then(|| self.controller.clone())
     }
 
-    /// Whether the new list depends on the current one.
+    /// Whether the flags add or remove controllers, so that the new list depends on the pool's current list.
     pub(crate) fn is_relative(&self) -> bool {
         !self.add_controller.is_empty() || !self.remove_controller.is_empty()
     }

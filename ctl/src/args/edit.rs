@@ -68,7 +68,7 @@ pub(crate) struct ClaimEdit {
     /// Grace period: how long the released block stays reserved for its owner; none: the pool's
     #[arg(long, value_parser = parse_optional_duration, value_name = "DURATION|none")]
     pub(crate) grace: Option<OptionalLimit>,
-    /// What happens to the block when its grace period ends
+    /// Whether the released block is freed after its grace period, or kept until it is reclaimed
     #[arg(long, value_enum)]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
     /// Whether the holder is the router at a gateway or next hop
@@ -77,7 +77,8 @@ pub(crate) struct ClaimEdit {
     /// Whether the holder is a fixed host in a DHCP range; true confirms that no other client leases the address
     #[arg(long, value_name = "BOOL")]
     pub(crate) in_dhcp_range: Option<bool>,
-    /// The program that manages it: CNI, Kubernetes, LoadBalancers, NodeCIDRs or Terraform; none also removes that program's label or annotation
+    /// The program that manages the claim: CNI, Kubernetes, LoadBalancers, NodeCIDRs or Terraform; none also removes
+    /// that program's label or annotation
     #[arg(long, value_parser = parse_optional_manager, value_name = "MANAGER|none")]
     pub(crate) manager: Option<OptionalManager>,
     #[command(flatten)]
@@ -88,7 +89,7 @@ pub(crate) struct ClaimEdit {
     pub(crate) confirm: ConfirmFlags,
 }
 
-/// A number, or none.
+/// The value of a flag that takes a number or the word `none`, which becomes `None`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OptionalLimit(pub(crate) Option<u64>);
 
@@ -133,7 +134,7 @@ pub(crate) fn metadata_patch(edit: &MetadataEditFlags) -> Map<String, Value> {
     patch
 }
 
-/// The patch for a map: keys to set and keys to remove.
+/// Adds the changes of the map `field` to a merge patch: the keys to `set`, and `null` for the `removed` keys.
 pub(super) fn add_map_patch(
     patch: &mut Map<String, Value>,
     field: &str,

@@ -39,7 +39,7 @@ pub(crate) struct HistoryArguments {
 /// `claim log` and `pool log`
 #[derive(Debug, Args)]
 pub(crate) struct ChangeLogArguments {
-    /// Its current name, or a former one
+    /// Current or former name
     #[arg(value_parser = name)]
     pub(crate) name: Name,
     #[command(flatten)]

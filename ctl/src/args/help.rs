@@ -6,7 +6,8 @@
 
 use clap::{Arg, ArgAction, Command};
 
-/// One `COMMAND LINE  # PURPOSE` per line. `cluster-tests/tests/cluster/ipamctl_help.rs` runs them, as the help shows them.
+/// The examples in the help, one `COMMAND LINE  # PURPOSE` per line. `cluster-tests/tests/cluster/ipamctl_help.rs` runs
+/// each example as the help shows it.
 const HELP_EXAMPLES: &str = include_str!("examples.txt");
 
 const HELP_WIDTH: usize = 100;
@@ -14,7 +15,8 @@ const HELP_WIDTH: usize = 100;
 const HELP_TEMPLATE: &str =
     "{about-with-newline}\n{before-help}{usage-heading} {usage}\n\n{all-args}{after-help}";
 
-/// Some commands, a heading, and the rarer flags that appear under it. A flag that is not listed is a common one.
+/// The headings under which the help groups rarely used flags. Each row has the commands that it applies to, the
+/// heading, and the flags. A flag that is not listed is a common flag, which `-h` describes.
 #[rustfmt::skip]
 const FLAG_HELP_HEADINGS: &[(&[&str], &str, &str)] = &[
     (&["ipamctl"], "Connection", "endpoint context token-file ca-file cert proxy timeout"),
@@ -38,7 +40,7 @@ const FLAG_HELP_HEADINGS: &[(&[&str], &str, &str)] = &[
 const POOL_CREATE_AND_EDIT: &[&str] = &["pool create", "pool edit"];
 const CLAIM_CREATE_AND_EDIT: &[&str] = &["claim create", "claim edit"];
 
-/// The commands of `ipamctl`, by task.
+/// The groups of commands in the top-level help: each heading, and the names of its commands.
 #[rustfmt::skip]
 const COMMAND_GROUPS: [(&str, &str); 6] = [
     ("Allocation commands", "claim pool tenant class"),
@@ -49,7 +51,7 @@ const COMMAND_GROUPS: [(&str, &str); 6] = [
     ("Cluster and setup commands", "cluster runbook config completion"),
 ];
 
-/// The kinds of values that `--help` explains, by value name.
+/// The notes on value syntax at the end of `--help`: each value name, and its explanation.
 const VALUE_SYNTAX_NOTES: [(&str, &str); 3] = [
     ("LENGTH", "is a prefix length, such as 26 or /26."),
     (
@@ -62,9 +64,10 @@ const VALUE_SYNTAX_NOTES: [(&str, &str); 3] = [
     ),
 ];
 
-/// Adds the help to the whole command line.
+/// Applies the help layout to `root` and all its subcommands.
 pub(crate) fn with_help(root: Command) -> Command {
-    // The built-in `--help` and `--version` cannot be moved out of a command's own flags.
+    // Define `--help` and `--version` here, because clap's built-in flags cannot be moved under the heading "Global
+    // flags".
     let built_in = |name: &'static str, short, action, help: &'static str| {
         let flag = Arg::new(name).long(name).short(short).action(action);
         let flag = flag.help(help).help_heading("Global flags");
@@ -106,7 +109,8 @@ pub(crate) fn with_command_groups(root: Command) -> Command {
         .mut_subcommands(|command| command.hide(true))
 }
 
-/// Lays out a command and its subcommands. `inherited` names the rarer global flags.
+/// Lays out the help of a command and its subcommands. `inherited` is the text that lists the rarely used global flags
+/// under "More flags".
 fn lay_out_help(mut command: Command, path: &str, inherited: &str) -> Command {
     let name = path.strip_prefix("ipamctl ").unwrap_or(path);
     let mut rarer = Vec::new();
@@ -122,7 +126,8 @@ fn lay_out_help(mut command: Command, path: &str, inherited: &str) -> Command {
             let Some(id) = found.map(|flag| flag.get_id().clone()) else {
                 continue;
             };
-            // This moves the flag to the end, and clap orders headings by their first flag.
+            // `mut_arg` moves the flag to the end. clap orders headings by their first flag, so they appear in the
+            // order of `FLAG_HELP_HEADINGS`.
             command = command.mut_arg(id, |flag| {
                 let flag = flag.help_heading(*heading).display_order(order);
                 flag.hide_short_help(true)
@@ -171,7 +176,7 @@ fn format_examples(path: &str) -> Option<String> {
 fn format_value_syntax(command: &Command) -> String {
     let takes = |kind: &str| {
         let names = command.get_arguments().filter_map(Arg::get_value_names);
-        // Every command has `--timeout`.
+        // Always explain DURATION, because every command has the global flag `--timeout`.
         kind == "DURATION" || names.flatten().any(|name| name.contains(kind))
     };
     let notes = VALUE_SYNTAX_NOTES.iter().filter(|(kind, _)| takes(kind));
@@ -179,7 +184,8 @@ fn format_value_syntax(command: &Command) -> String {
     notes.collect::<Vec<_>>().join("\n\n")
 }
 
-/// Wraps the descriptions of the flags. The feature `wrap_help` of clap would add a dependency, to `ipamd` too.
+/// Wraps the descriptions of the flags to the help's width. clap's feature `wrap_help` could do that, but would add a
+/// dependency, also to `ipamd`.
 fn wrap_flag_help(command: Command) -> Command {
     let width = |flag: &Arg| {
         let value = flag.get_value_names().map_or(0, |names| names[0].len() + 3);

@@ -15,12 +15,13 @@ pub(crate) struct HostFlags {
     mac: Option<OptionalLabel>,
 }
 
-/// The value of a label in its stored notation, or none.
+/// The value of a label in its stored notation. `None` if the flag's value is `none`, which removes the label.
 #[derive(Debug, Clone)]
 struct OptionalLabel(Option<String>);
 
 impl HostFlags {
-    /// The labels to set or, without a value, to remove. `is_stated` tells whether another flag names a label.
+    /// Returns the labels that `--dns-name` and `--mac` change; the value `None` removes a label. Fails if `is_stated`
+    /// reports that another flag names the same label.
     pub(crate) fn labels(
         &self,
         is_stated: impl Fn(&str) -> bool,

@@ -2,7 +2,7 @@
 
 use ipam_types::command::Manager;
 
-/// A manager as the API spells it, or none.
+/// The value of `--manager` in the API's spelling. `None` for the word `none`, which removes the manager.
 #[derive(Debug, Clone)]
 pub(crate) struct OptionalManager(pub(crate) Option<String>);
 

@@ -23,7 +23,8 @@ pub(crate) struct ManifestFlags {
     /// YAML or JSON file, directory of such files, or - for stdin; may be repeated
     #[arg(long = "filename", short = 'f', required = true, num_args = 1.., value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
-    /// Delete pools and claims that match --selector and are not in the files; without it, release the clusters that have left a slice
+    /// Delete pools and claims that match --selector and are not in the files; without --selector, release the clusters
+    /// that have left a slice
     #[arg(long)]
     pub(crate) prune: bool,
     /// Label selector for the objects that --prune may delete

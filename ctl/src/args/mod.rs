@@ -460,7 +460,7 @@ pub(crate) struct ClaimCreate {
     /// Grace period: how long the released block stays reserved for its owner [default: the pool's]
     #[arg(long, value_parser = duration::<u32>, value_name = "DURATION")]
     pub(crate) grace: Option<u32>,
-    /// What happens to the block when its grace period ends
+    /// Whether the released block is freed after its grace period, or kept until it is reclaimed
     #[arg(long, value_enum, value_name = "POLICY")]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
     /// Record the router at --cidr, which is a gateway or next hop
@@ -469,7 +469,7 @@ pub(crate) struct ClaimCreate {
     /// Record a fixed host at --cidr in a DHCP range; this confirms that no other client leases the address
     #[arg(long, requires = "cidr", conflicts_with = "reservation")]
     pub(crate) in_dhcp_range: bool,
-    /// The program that manages it: CNI, Kubernetes, LoadBalancers, NodeCIDRs or Terraform
+    /// The program that manages the claim: CNI, Kubernetes, LoadBalancers, NodeCIDRs or Terraform
     #[arg(long, value_parser = manager::parse_manager, value_name = "MANAGER")]
     pub(crate) manager: Option<String>,
     #[command(flatten)]

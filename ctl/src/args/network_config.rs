@@ -66,7 +66,7 @@ pub(crate) enum NetworkConfigField {
 }
 
 impl NetworkConfigField {
-    /// Its field in the API.
+    /// Returns the name of this part's field in the API.
     pub(crate) fn field(self) -> &'static str {
         match self {
             Self::Routes => "routes",
@@ -98,7 +98,7 @@ impl NetworkConfigFlags {
     }
 }
 
-/// `10.0.0.0/8,gw=10.0.0.1,priority=100`
+/// Parses the value of `--route`, such as `10.0.0.0/8,gw=10.0.0.1,priority=100`.
 fn parse_route(text: &str) -> Result<Route, String> {
     let mut parts = text.split(',');
     let mut route = Route {

@@ -6,7 +6,7 @@ use ctl_core::values::prefix_length;
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
 
-/// The flags that all changes of the plan have.
+/// The flags that all commands share that change the address plan.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct PlanChangeFlags {
     /// Only if nothing that the change affects is newer than this revision, which --dry-run prints
@@ -81,10 +81,10 @@ pub(crate) enum AddressPlanCommand {
         /// A CIDR of the new pool; may be repeated
         #[arg(long, required = true, value_name = "CIDR")]
         cidr: Vec<String>,
-        /// The pool that has them now [default: they are root pools]
+        /// The pool that now contains those pools and claims [default: they are root pools]
         #[arg(long, value_name = "POOL")]
         parent: Option<String>,
-        /// The space of those root pools [default: default]
+        /// Without --parent: the space of the root pools [default: default]
         #[arg(long, conflicts_with = "parent", value_name = "NAME")]
         space: Option<String>,
         #[command(flatten)]
@@ -133,7 +133,7 @@ pub(crate) struct PoolResize {
     pub(crate) preview: PlanChangeFlags,
 }
 
-/// The claim that gets a new generation.
+/// The arguments that identify the claim in `claim grow`, `handover`, `rename` and `move`.
 #[derive(Debug, Args)]
 pub(crate) struct ClaimToChangeFlags {
     /// Claim name

@@ -117,7 +117,7 @@ pub(crate) struct PoolCreate {
     /// Return a block in its grace period only to a claim of the same name and owner
     #[arg(long)]
     pub(crate) return_by_name: bool,
-    /// What happens to a released block when its grace period ends
+    /// Whether a released block is freed after its grace period, or kept until it is reclaimed
     #[arg(long, value_enum, value_name = "POLICY")]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
     /// Longest --grace that a claim may request
@@ -152,7 +152,7 @@ pub(crate) struct PoolCreate {
     /// Allocate nothing until the controllers have recorded their addresses, and `pool drain --end` opens the pool
     #[arg(long, requires = "controllers", conflicts_with_all = ["length", "keep_empty"])]
     pub(crate) closed: bool,
-    /// The program that manages it: CNI, Kubernetes, LoadBalancers, NodeCIDRs or Terraform
+    /// The program that manages the pool: CNI, Kubernetes, LoadBalancers, NodeCIDRs or Terraform
     #[arg(long, value_parser = parse_manager, value_name = "MANAGER")]
     pub(crate) manager: Option<String>,
     #[command(flatten)]
@@ -225,7 +225,7 @@ pub(crate) struct PoolEdit {
     /// On-link prefix that holders configure; none: the CIDR itself
     #[arg(long, value_name = "CIDR|none")]
     pub(crate) subnet: Option<String>,
-    /// Gateway that holders configure: first, last, an address or none
+    /// Gateway that holders configure: first, last, an address, or off for no gateway; none removes the pool's setting
     #[arg(long, value_name = "GATEWAY|none")]
     pub(crate) gateway: Option<String>,
     #[command(flatten)]
@@ -238,7 +238,7 @@ pub(crate) struct PoolEdit {
     /// Return a block in its grace period only to a claim of the same name and owner
     #[arg(long, value_name = "BOOL")]
     pub(crate) return_by_name: Option<bool>,
-    /// What happens to a released block when its grace period ends
+    /// Whether a released block is freed after its grace period, or kept until it is reclaimed
     #[arg(long, value_enum)]
     pub(crate) reclaim_policy: Option<ReclaimPolicy>,
     /// Longest --grace that a claim may request; none: the pool's grace period
@@ -277,7 +277,8 @@ pub(crate) struct PoolEdit {
     pub(crate) max_retention: Option<OptionalLimit>,
     #[command(flatten)]
     pub(crate) controllers: ControllerEditFlags,
-    /// The program that manages it: CNI, Kubernetes, LoadBalancers, NodeCIDRs or Terraform; none also removes that program's label or annotation
+    /// The program that manages the pool: CNI, Kubernetes, LoadBalancers, NodeCIDRs or Terraform; none also removes
+    /// that program's label or annotation
     #[arg(long, value_parser = parse_optional_manager, value_name = "MANAGER|none")]
     pub(crate) manager: Option<OptionalManager>,
     #[command(flatten)]
@@ -357,7 +358,8 @@ pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, 
     })
 }
 
-/// A pool with a gateway is a network of hosts, unless it allocates larger blocks. Its first host must not get the network address.
+/// Whether the new pool is a network of hosts: it has a gateway and allocates single addresses. `usableOnly` is then
+/// set, with a note, so that the first host does not get the network address.
 fn allocates_hosts(create: &PoolCreate) -> bool {
     let is_single = |length: Option<u8>| length.is_none_or(|length| matches!(length, 32 | 128));
     let hosts = create.gateway.as_ref().is_some_and(|rule| rule != "off")
@@ -442,7 +444,8 @@ pub(crate) fn pool_patch(edit: &PoolEdit) -> Result<Map<String, Value>, CliError
     Ok(patch)
 }
 
-/// The patch for a pool's network configuration. Each part is set, or inherited from the parent.
+/// Adds a pool's network configuration to a merge patch. Each part is set to a value, or to `null` to inherit it from
+/// the parent.
 fn add_network_config_patch(
     patch: &mut Map<String, Value>,
     edit: &NetworkConfigEdit,
@@ -467,7 +470,7 @@ fn add_network_config_patch(
     Ok(())
 }
 
-/// Also accepts Kea's notation, `FIRST - LAST`.
+/// The parser of `--dhcp-range`. It also accepts Kea's notation with spaces, `FIRST - LAST`.
 fn dhcp_range_parser() -> impl TypedValueParser<Value = String> {
     NonEmptyStringValueParser::new().map(|text| text.replace(" - ", "-"))
 }

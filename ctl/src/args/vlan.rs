@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::edit::{insert_if_some, parse_text_or_none};
 
-/// Those of `pool create`.
+/// The VLAN flags of `pool create`.
 #[derive(Debug, Args)]
 pub(crate) struct VlanFlags {
     /// VLAN: an ID from 1 to 4094, next for the domain's lowest free ID, or same-as:POOL to share one
@@ -20,7 +20,7 @@ pub(crate) struct VlanFlags {
     pub(crate) ranges: Vec<String>,
 }
 
-/// Those of `pool edit`.
+/// The VLAN flags of `pool edit`.
 #[derive(Debug, Args)]
 pub(crate) struct VlanEditFlags {
     /// VLAN: an ID from 1 to 4094, next (unless it has one) or same-as:POOL; none also removes the label and parameter vlan

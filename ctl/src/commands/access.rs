@@ -25,7 +25,8 @@ pub(super) async fn run_token_command(
         } => {
             let roles = roles.requests()?;
             warn_of_all_tenant_roles(context, &roles);
-            // Unlike a Kubernetes token, an ipamd token does not name a host.
+            // Require `--node` for the role `node`: unlike a Kubernetes token, an ipamd token does not itself name a
+            // host.
             if roles
                 .iter()
                 .any(|role| role.role == "node" && role.node.is_none())
@@ -110,7 +111,8 @@ pub(super) async fn run_binding_command(
     }
 }
 
-/// `--tenant` does not limit a role, although it seems to.
+/// Warns if `--tenant` is given with a role that is valid in all tenants. The user may expect `--tenant` to limit the
+/// role, but it does not.
 fn warn_of_all_tenant_roles(context: &Context, roles: &[RoleRequest]) {
     let Some(tenant) = context.settings.tenant_flag() else {
         return;

@@ -45,8 +45,8 @@ async fn allocation_list(context: &Context, asked: AllocationList) -> Result<(),
     context.list(filter, &asked.paging, page).await
 }
 
-/// Frees a released block. Without `--generation`, it looks the block up first and names its last holder in the confirmation
-/// prompt.
+/// Frees a released block, after a confirmation prompt that names its last holder. Without `--generation`, the request
+/// is fenced with the generation that the block has when it is looked up.
 async fn allocation_reclaim(
     context: &Context,
     cidr: Prefix,
@@ -99,7 +99,7 @@ async fn allocation_reclaim(
     context.changed("allocation", &answer, "reclaimed", destroy.dry_run)
 }
 
-/// Shows the current holder, or the holder at a past time.
+/// Runs `ipamctl lookup`: shows the current holder of a block, or its holder at the revision or time `at`.
 pub(super) async fn run_lookup_command(
     context: &Context,
     cidr: Prefix,
@@ -139,7 +139,7 @@ pub(super) async fn run_lookup_command(
     Ok(())
 }
 
-/// The pools from the root to the innermost, then the holder, one field per line.
+/// Formats a lookup result with one field per line: the pools from the root to the innermost, then the holder.
 fn format_lookup(found: &Lookup) -> String {
     format_titled_lines(&titled_lookup_lines(found))
 }

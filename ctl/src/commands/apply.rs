@@ -1,12 +1,12 @@
 //! `ipamctl apply` creates or updates the objects in manifest files; `ipamctl plan` shows what that would change.
 //!
-//! 1. A document is a merge patch of the existing object: an absent field stays, one that is `null` is reset. If there is no
-//!    object, the document creates it. Other blocks of a pool are a resize.
-//! 2. Only the fields that differ from the object are sent. They may differ only in spelling, so each edit is a dry run first,
-//!    and is sent only if the result differs. A repeated apply therefore changes nothing.
-//! 3. Pools are drained last, so that they take the claims of the same files.
-//! 4. If one document fails, the others are still applied, but nothing is pruned. If the cluster is unavailable, the rest is not
-//!    tried.
+//! 1. A document is a merge patch of the existing object: an absent field stays, and a field that is `null` is reset.
+//!    If there is no object, the document creates it. If a pool's document has different blocks, the pool is resized.
+//! 2. Only the fields that differ from the object are sent. A value may differ only in spelling, so each edit is a dry
+//!    run first, and is sent only if the result differs. A repeated apply therefore changes nothing.
+//! 3. Pools are drained last, so that they still accept the claims in the same files.
+//! 4. If one document fails, the other documents are still applied, but nothing is pruned. If the cluster is
+//!    unavailable, the remaining documents are not tried.
 
 use api::problem::Code;
 use api::requests::{ClaimCreate, ClassCreate, PoolCreate, PoolResize, TenantCreate};
@@ -62,7 +62,7 @@ struct ApplyRun<'a> {
     marks: MarkSupport,
     steps: Vec<ApplyStep>,
     failures: Vec<CliError>,
-    /// Documents that were not tried because the cluster became unavailable.
+    /// The number of documents and deletions that were not tried because the cluster became unavailable.
     untried_count: usize,
 }
 
@@ -73,7 +73,8 @@ impl<'a> ApplyRun<'a> {
         is_plan: bool,
     ) -> Result<Self, CliError> {
         let loaded = manifest::load(&manifests.files, context.settings.optional_tenant())?;
-        // An empty file usually comes from a failed script, so its objects must not be pruned.
+        // Refuse to prune if a file is empty. An empty file usually comes from a failed script, and its objects would
+        // all be deleted.
         if manifests.prune && !loaded.empty.is_empty() {
             return Err(CliError::File(format!(
                 "no document in {}: --prune would delete the objects that it described; if you intend that, delete the file or leave it out",
@@ -125,7 +126,8 @@ impl<'a> ApplyRun<'a> {
         self.finish()
     }
 
-    /// Also adapts the documents of slices to their existing claims, and reports the clusters that have left and are not pruned.
+    /// Finds the objects that `--prune` deletes. Also adapts the documents of each `SliceConfig` to the existing
+    /// claims, and reports the Kubernetes clusters that have left a slice but are not pruned.
     async fn find_prune_targets(
         &mut self,
         manifests: &ManifestFlags,
@@ -160,14 +162,16 @@ impl<'a> ApplyRun<'a> {
         let mut drained = Vec::new();
         for (index, document) in documents.iter().enumerate() {
             progress.done(index);
-            // The clusters would get subnets of the old range or size.
+            // Skip the claims of a slice whose pool failed to apply, because its clusters would get subnets of the
+            // pool's old range or size.
             if failed_slices
                 .iter()
                 .any(|it| it.claims.contains(&document.key))
             {
                 continue;
             }
-            // A plan reports all differences at once.
+            // Apply a drained pool without its drain first, and drain it at the end. A plan needs no second step, and
+            // reports all differences at once.
             let open = document.undrained().filter(|_| !self.is_plan);
             match self.apply_document(open.as_ref().unwrap_or(document)).await {
                 Ok(step) => {
@@ -240,7 +244,8 @@ impl<'a> ApplyRun<'a> {
         before: Value,
     ) -> Result<ApplyStep, client::Error> {
         let (client, key, patch) = (&self.context.client, &document.key, document.patch(&before));
-        // The document must describe this pool.
+        // Before resizing, check with a dry run that the document describes this pool: its parent, space, family and
+        // owner must match.
         let mut identity = patch.clone();
         identity
             .retain(|field, _| ["parent", "space", "family", "owner"].contains(&field.as_str()));
@@ -293,7 +298,8 @@ impl<'a> ApplyRun<'a> {
         before: Value,
     ) -> Result<ApplyStep, client::Error> {
         let (client, key, patch) = (&self.context.client, &document.key, document.patch(&before));
-        // The node refuses even an empty edit of an alias, which is no pool that a document could describe.
+        // Skip the dry run for an empty patch, unless the name is an alias. A document cannot describe an alias, and
+        // the node reports that by refusing even an empty edit.
         let would_be = if patch.is_empty() && before["status"]["aliasOf"].is_null() {
             before.clone()
         } else {
@@ -329,7 +335,8 @@ impl<'a> ApplyRun<'a> {
         Ok(step)
     }
 
-    /// Reports what the edit or resize of a pool has left behind.
+    /// Prints the notes and warnings that follow from a pool's edit or resize: former DHCP ranges, VLAN conflicts and
+    /// unreachable next hops.
     async fn print_pool_notes(&self, key: &Key, step: &ApplyStep, after: Value) {
         let (Kind::Pool, Ok(pool)) = (key.kind, serde_json::from_value::<Pool>(after)) else {
             return;
@@ -348,7 +355,8 @@ impl<'a> ApplyRun<'a> {
         }
     }
 
-    /// A block from a running Milo becomes a claim of its pool if its class was not migrated.
+    /// If the document is a claim of a class that was saved from a running Milo, and the class was not migrated,
+    /// returns the document as a claim of its pool. Returns `None` if the document needs no change.
     async fn without_missing_class(
         &self,
         document: &ManifestDocument,
@@ -372,7 +380,8 @@ impl<'a> ApplyRun<'a> {
         Ok(Some(plain))
     }
 
-    /// In a plan, a request that depends on an object that is only planned is not sent to the node.
+    /// Creates the document's object. A plan sends a dry run instead, and ignores a refusal that an earlier planned
+    /// step explains, such as a pool that does not exist yet.
     async fn create_or_plan_object(
         &self,
         document: &ManifestDocument,
@@ -388,7 +397,8 @@ impl<'a> ApplyRun<'a> {
         }
         match create_object(&client.with_dry_run(), key, request).await {
             Ok(shown) => {
-                // The next free block depends on the earlier documents.
+                // Show the block in a plan only if the document names it. The next free block depends on the earlier
+                // documents, which the plan has not applied.
                 let creation = document.creation();
                 if ["cidr", "cidrs"]
                     .iter()
@@ -483,7 +493,7 @@ impl<'a> ApplyRun<'a> {
     }
 }
 
-/// The current object, or `None` if it does not exist.
+/// Reads the object `key` from the cluster. Returns `None` if it does not exist.
 async fn fetch_object(client: &Client, key: &Key) -> Result<Option<Value>, client::Error> {
     let shown = match key.kind {
         Kind::Tenant => response_to_json(client.tenant_show(&key.name).await),
@@ -494,7 +504,7 @@ async fn fetch_object(client: &Client, key: &Key) -> Result<Option<Value>, clien
     let missing = [
         Code::TenantNotFound,
         Code::ClassNotFound,
-        // A node of 0.2.0 has no route for classes.
+        // A node of version 0.2.0 has no route for classes, and answers with the generic `NotFound`.
         Code::NotFound,
         Code::PoolNotFound,
         Code::ClaimNotFound,

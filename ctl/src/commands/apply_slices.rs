@@ -1,9 +1,10 @@
-//! Compares the slices in the files of `ipamctl apply` with their pools, before anything is applied.
+//! Compares each `KubeSlice` `SliceConfig` in the files of `ipamctl apply` with its pool, before anything is applied.
 //!
-//! 1. A cluster that owns a claim in the pool keeps it, whatever its name: an import names claims after their namespace too.
-//!    If it has one under each name, nothing is applied, since either may be the subnet in use.
-//! 2. A cluster has left if the files lack its claim, which is named `SLICE.CLUSTER` or `NAMESPACE.SLICE.CLUSTER`. Other claims
-//!    in the pool are left alone.
+//! 1. A Kubernetes cluster that owns a claim in the pool keeps that claim, whatever the claim's name, because an import
+//!    puts the namespace into claim names too. If the cluster has a claim under both names, nothing is applied, since
+//!    either may be the subnet in use.
+//! 2. A cluster has left the slice if the files lack its claim, which is named `SLICE.CLUSTER` or
+//!    `NAMESPACE.SLICE.CLUSTER`. Other claims in the pool are left alone.
 
 use api::kube::slice_config;
 use api::kube::slice_manifest::{SUBNET_SIZE_DEFAULT, SUBNET_SIZE_FIELDS};
@@ -20,11 +21,12 @@ use ipam_types::name::Owner;
 pub(super) struct DepartedCluster {
     pub(super) claim: Key,
     pub(super) generation: u64,
-    /// Which cluster has left which slice.
+    /// A message for the user that says which cluster has left which slice, and which subnet it keeps.
     pub(super) description: String,
 }
 
-/// Adapts the documents of a slice to what exists, and returns the clusters that have left.
+/// Adapts a slice's documents to the existing pool and claims, and returns the Kubernetes clusters that have left the
+/// slice.
 pub(super) async fn compare_slice(
     client: &Client,
     slice: &Slice,
@@ -113,7 +115,8 @@ fn cluster_of(claim: &Claim) -> Option<&str> {
     claim.owner.as_ref().map(Owner::as_str)
 }
 
-/// Without `subnetSize`, a pool that has subnets of one size keeps it: the `SliceIpam` of an imported slice may have stated it.
+/// Fills in the subnet size of a slice's pool if the `SliceConfig` has no `subnetSize`. An existing pool with a single
+/// subnet size keeps that size, because the `SliceIpam` of an imported slice may have stated it.
 fn set_default_subnet_size(document: &mut ManifestDocument, pool: Option<&Pool>) {
     let size = pool
         .and_then(fixed_subnet_size)

@@ -1,7 +1,7 @@
 //! Records the result of each document in `ipamctl apply` and `ipamctl plan`.
 //!
-//! A plan also tracks the objects that it would have created or edited, which the node does not know about. Only refusals that
-//! those objects explain are ignored for later documents.
+//! A plan also tracks the objects that it would have created or edited, which the node does not know about. When the
+//! node refuses a later document, the plan ignores the refusal only if one of these objects explains it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,19 +12,19 @@ use ctl_core::output::{Column, Row, columns};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-/// The result for a document or a pruned object.
+/// What `apply` did with an object, or what `plan` would do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum ApplyAction {
-    /// It was created.
+    /// The object was created.
     Create,
-    /// It was edited.
+    /// The object was edited.
     Change,
-    /// It already matched.
+    /// The object already matched its document.
     Unchanged,
-    /// It was pruned.
+    /// The object was deleted by `--prune`.
     Delete,
-    /// It was refused.
+    /// The request for the object failed.
     Failed,
 }
 
@@ -40,25 +40,25 @@ impl ApplyAction {
     }
 }
 
-/// One row of the result.
+/// The outcome for one object: a row in the output of `apply` or `plan`.
 #[derive(Debug, Serialize)]
 pub(super) struct ApplyStep {
     pub(super) action: ApplyAction,
     pub(super) kind: Kind,
     pub(super) tenant: String,
     pub(super) name: String,
-    /// Its blocks, if they are known.
+    /// The blocks of the pool or claim, if they are known.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) blocks: Vec<String>,
-    /// The fields that differ.
+    /// The fields that the step changes, with their old and new values.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) changes: Vec<FieldChange>,
-    /// The problem code, if it was refused with one.
+    /// The API's problem code, if the request was refused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) code: Option<String>,
 }
 
-/// A field that differs.
+/// A changed field of an object, with its old and new value.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(super) struct FieldChange {
     pub(super) field: String,
@@ -79,7 +79,7 @@ impl ApplyStep {
         }
     }
 
-    /// Merges a second change to the same object.
+    /// Merges `later`, a second step for the same object, into this step.
     pub(super) fn merge(&mut self, later: Self) {
         if self.action != ApplyAction::Create {
             self.changes.extend(later.changes);
@@ -130,7 +130,7 @@ impl Row for ApplyStep {
 #[derive(Debug)]
 enum PlannedChange {
     Created,
-    /// With the top-level fields that differ.
+    /// The plan edits the object. The set has the top-level fields that change.
     Edited(BTreeSet<String>),
 }
 
@@ -158,12 +158,13 @@ const POOL_PREFIX_LENGTH_FIELDS: &[&str] = &[
 ];
 
 impl PlannedObjects {
-    /// Notes what a step does to an object.
+    /// Records that the plan creates or edits the object `key`, as `step` says.
     pub(super) fn record_step(&mut self, key: Key, step: &ApplyStep) {
         let done = match step.action {
             ApplyAction::Create => PlannedChange::Created,
             ApplyAction::Change => {
-                // A resize of a child pool shows in one of these fields.
+                // Treat a change of `cidr` or `prefixLength`, which is how the resize of a child pool appears, as a
+                // change of `cidrs`.
                 let fields = step.changed_fields().map(|field| {
                     if ["cidr", "prefixLength"].contains(&field) {
                         "cidrs"
@@ -178,7 +179,7 @@ impl PlannedObjects {
         self.0.insert(key, done);
     }
 
-    /// Whether an earlier planned step explains why the node refuses to create this.
+    /// Whether an earlier planned step explains why the node refuses to create the document's object.
     pub(super) fn explains_refusal(&self, document: &ManifestDocument, problem: &Problem) -> bool {
         let Some(code) = problem.known_code() else {
             return false;
@@ -218,7 +219,7 @@ impl PlannedObjects {
         }
     }
 
-    /// The same for an edit.
+    /// Whether an earlier planned step explains why the node refuses to edit the document's object.
     pub(super) fn explains_refused_edit(
         &self,
         document: &ManifestDocument,
@@ -234,7 +235,8 @@ impl PlannedObjects {
 
     fn explains_vlan_refusal(&self, document: &ManifestDocument, problem: &Problem) -> bool {
         let tenant = &document.key.tenant;
-        // Domains and ranges are inherited, and the documents need not show from which pool.
+        // Accept an edit of any pool of the tenant: VLAN domains and ranges are inherited, and the documents need not
+        // show from which pool.
         let edits_any = |fields: &[&str]| {
             self.0
                 .keys()
@@ -261,7 +263,8 @@ impl PlannedObjects {
         }
     }
 
-    /// Whether a planned change explains why that pool, or every pool that a selector matches, cannot allocate.
+    /// Whether a planned change of `pool` explains why an allocation was refused. `pool` is the pool that the request
+    /// names, or a candidate for its selector or class.
     fn explains_pool_refusal(&self, pool: &Key, code: Code, problem: &Problem) -> bool {
         match code {
             Code::PoolNotFound => self.creates(pool) || self.edits(pool, &["sharedWith"]),
@@ -301,12 +304,12 @@ impl PlannedObjects {
         }
     }
 
-    /// Whether the plan creates it, so that a selector may match it, or edits one of these fields.
+    /// Whether the plan creates `pool`, so that a selector may match it, or edits one of its `fields`.
     fn creates_or_edits(&self, pool: &Key, fields: &[&str]) -> bool {
         self.creates(pool) || self.edits(pool, fields)
     }
 
-    /// Whether the plan creates it.
+    /// Whether the plan creates the object `key`.
     pub(super) fn creates(&self, key: &Key) -> bool {
         matches!(self.0.get(key), Some(PlannedChange::Created))
     }
@@ -330,7 +333,7 @@ fn class_in_refusal(document: &ManifestDocument, problem: &Problem) -> Option<Ke
     })
 }
 
-/// Whether a claim's selector or class searches that tenant's pools.
+/// Whether the document is a claim whose selector or class searches the pools of the tenant that owns `pool`.
 fn claim_searches_tenant_of(document: &ManifestDocument, pool: &Key) -> bool {
     if document.key.kind != Kind::Claim || document.fields.contains_key("nodeBlock") {
         return false;
@@ -354,7 +357,8 @@ pub(super) fn blocks_in_response(shown: &Value) -> Vec<String> {
         .collect()
 }
 
-/// The differences between two versions of an object. A field that a patch merges is compared by key.
+/// Returns the differences between two versions of an object. A map that patches merge, such as `labels`, is compared
+/// key by key.
 pub(super) fn diff_objects(kind: Kind, before: &Value, after: &Value) -> Vec<FieldChange> {
     let none = Map::new();
     let [before, after] = [before, after].map(|shown| shown.as_object().unwrap_or(&none));

@@ -94,7 +94,7 @@ pub(super) async fn history_from_archive(
     Ok(())
 }
 
-/// Reads on another thread, so that Ctrl-C is noticed.
+/// Runs `read` on a blocking thread, so that the async runtime still notices Ctrl-C.
 async fn run_on_blocking_thread<T: Send + 'static>(read: impl FnOnce() -> T + Send + 'static) -> T {
     let done = tokio::task::spawn_blocking(read).await;
     done.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
@@ -111,7 +111,8 @@ fn print_archive_time_range(since: Option<Time>, until: Option<Time>) {
 fn format_archive_lookup(found: &LookupResult) -> String {
     let mut lines = titled_lookup_lines(&found.lookup);
     if found.lookup.allocation.is_none() && !found.lookup.held_in_part {
-        // An archive knows neither the reservations of pools, nor root pools without events.
+        // Do not call the block free or say that no pool contained it: an archive knows neither the reservations of
+        // pools, nor root pools without events.
         lines.retain(|(title, _)| {
             *title != "Held" && (*title != "Pools" || !found.lookup.pools.is_empty())
         });

@@ -46,7 +46,8 @@ pub(super) async fn pool_delete_cascade(
             "{} released, {} left",
             sum.released, sum.remaining
         ));
-        // The first step has drained the pool, and so changed its revision.
+        // Later batches are sent without `if_revision`, because the first batch has drained the pool and so changed its
+        // revision.
         let step = writer.pool_cascade(tenant, pool, as_of, limit, None).await;
         let step = step.map_err(unknown)?.body;
         lacks_time = lacks_time && !print_time_before_batch(context, step.revision).await;
@@ -76,7 +77,7 @@ pub(super) async fn pool_delete_cascade(
     Ok(())
 }
 
-/// Reports whether the pool was deleted.
+/// Returns the message that says whether the pool was deleted, and if not, why.
 fn format_deletion_status(pool: &Name, sum: &PoolCascaded, as_of: u64, dry_run: bool) -> String {
     match (sum.deleted, dry_run) {
         (true, false) => format!("pool {pool} deleted"),

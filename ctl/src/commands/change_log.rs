@@ -59,7 +59,7 @@ fn to_rows(changes: Vec<ObjectChange>) -> Vec<FieldRow> {
     let mut rows = Vec::new();
     for change in changes {
         let fields = change.fields.into_iter().map(|mut it| {
-            // Of a long list, such as the exclusions, only the entries that differ are shown.
+            // For `exclude` and `aliases`, which can be long lists, show only the entries that differ.
             if let (Value::Array(before), Value::Array(after), "exclude" | "aliases") =
                 (&mut it.before, &mut it.after, it.field.as_str())
             {

@@ -18,7 +18,8 @@ pub(super) async fn run_claim_command(
     context: &Context,
     command: ClaimCommand,
 ) -> Result<(), CliError> {
-    // A list across all tenants needs no tenant.
+    // Keep the error of a missing tenant until a subcommand needs the tenant, because `claim list --all-tenants` does
+    // not.
     let tenant = context.tenant();
     match command {
         ClaimCommand::Create(create) => {
@@ -109,7 +110,8 @@ async fn claim_list(context: &Context, asked: ClaimList) -> Result<(), CliError>
     context.list(filter, &asked.paging, page).await
 }
 
-/// `--cidr`, if no other flag selects the pool. `--family` alone selects the default class.
+/// Returns the value of `--cidr` if the pool must be looked up from it, because no other flag selects the pool.
+/// `--family` counts as such a flag: it selects the default class.
 fn cidr_needing_pool_lookup(create: &ClaimCreate) -> Result<Option<&str>, CliError> {
     let has_class = create.class.is_some() || create.family.is_some();
     if has_class || create.pool.is_some() || create.pool_selector.is_some() {
@@ -122,7 +124,8 @@ fn cidr_needing_pool_lookup(create: &ClaimCreate) -> Result<Option<&str>, CliErr
     Ok(create.cidr.as_deref())
 }
 
-/// An unnamed claim gets its name on the client, so that the name can be printed if the outcome is unknown.
+/// Builds the request of `claim create`. An unnamed claim gets a random name here, on the client, so that the name can
+/// be printed if the outcome is unknown.
 fn claim_create_request(create: &ClaimCreate) -> Result<requests::ClaimCreate, CliError> {
     let name = create
         .name

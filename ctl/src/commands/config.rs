@@ -16,7 +16,7 @@ use toml_edit::{Array, DocumentMut, Item, Table, TomlError, value};
 
 use crate::args::ConfigCommand;
 
-/// A cluster, as it is listed.
+/// A cluster of the configuration file, as a row of `ipamctl config list`.
 #[derive(Debug, Serialize)]
 struct ConfigContextRow {
     name: String,
@@ -183,7 +183,8 @@ fn read_config_file(path: &Path) -> Result<DocumentMut, CliError> {
     })
 }
 
-/// Replaces the file atomically. If it has a proxy's password, only its owner can read it.
+/// Replaces the configuration file atomically. If the file contains a proxy's password, it is made readable only by its
+/// owner.
 fn write_config_file(path: &Path, file: &DocumentMut) -> Result<(), CliError> {
     let written = || {
         if let Some(folder) = path.parent() {

@@ -86,7 +86,8 @@ pub(super) async fn pool_edit(context: &Context, edit: &PoolEdit) -> Result<(), 
     } else {
         require_changes(&patch)?;
         let reader = context.client.with_consistency(Consistency::Linearizable);
-        // Only a warning needs this read, so a refusal is left to the edit.
+        // Read the pool before the edit, for the warning about holders that are out of policy. Ignore a refusal of this
+        // read, and let the edit report its own error.
         let before = match reader.pool_show(tenant, name).await {
             Err(error) if is_outage(&error) => return Err(error.into()),
             read => read.ok().map(|shown| shown.body),
@@ -117,7 +118,8 @@ pub(super) async fn pool_edit(context: &Context, edit: &PoolEdit) -> Result<(), 
     print_edit_result(context, "pool", &answer, edit.dry_run)
 }
 
-/// A pool with a gateway is a network of hosts.
+/// Warns if a pool of single addresses may still allocate its network address and other addresses that no host can use.
+/// Called when a pool gets a gateway, which shows that it is a network of hosts.
 pub(super) fn warn_of_unusable_addresses(pool: &Pool) {
     let is_of_hosts = matches!(pool.status.default_prefix_length, Some(32 | 128));
     if is_of_hosts && !pool.usable_only {
@@ -128,7 +130,7 @@ pub(super) fn warn_of_unusable_addresses(pool: &Pool) {
     }
 }
 
-/// Replaces the list of a root pool's CIDRs, provided that the pool still has that revision.
+/// Replaces the list of a root pool's CIDRs, provided that the pool still has the given `revision`.
 pub(super) async fn replace_pool_cidrs(
     context: &Context,
     (name, revision): (&Name, u64),
@@ -198,7 +200,8 @@ pub(super) async fn claim_edit(context: &Context, edit: &ClaimEdit) -> Result<()
     warn_of_repeated_labels(context, &answer.body, is_set).await
 }
 
-/// Edits each claim that matches, if it still has the revision that was listed. Stops if the cluster becomes unavailable.
+/// Edits each claim that matches the selector, unless the claim has changed since it was listed. Stops if the cluster
+/// becomes unavailable.
 async fn claim_edit_by_selector(
     context: &Context,
     selector: &str,
@@ -235,11 +238,13 @@ async fn claim_edit_by_selector(
             "updated"
         };
         output::note(&format!("{} {done}", counted(edited.len(), "claim")));
-        // All of them got the same value, and each check scans the whole state.
+        // Check only the first claim for a repeated label: all claims got the same value, and each check scans the
+        // whole state.
         warn_of_repeated_labels(context, first, |key| patches_label(patch, key)).await?;
     }
     for (name, failure) in failed_names.iter().zip(&failures) {
-        // The node's message does not name the claim. A failure to write to stderr cannot be reported.
+        // Put the claim's name before the error, because the node's message does not name it. Ignore a failure to write
+        // to stderr.
         let mut stderr = io::stderr().lock();
         write!(stderr, "claim {name}: ")
             .and_then(|()| failure.print(&mut stderr))
@@ -253,7 +258,8 @@ fn patches_label(patch: &Map<String, Value>, key: &str) -> bool {
     patch.get("labels").and_then(|all| all.get(key)).is_some()
 }
 
-/// Warns if the claim got a DNS name or MAC address that is in use. `is_set` tells whether the command has set a label.
+/// Warns if the claim got a DNS name or MAC address that is already in use. `is_set` returns whether the command has
+/// set the label with the given key.
 pub(super) async fn warn_of_repeated_labels(
     context: &Context,
     claim: &Claim,
@@ -288,7 +294,7 @@ pub(super) async fn class_edit(context: &Context, edit: &ClassEdit) -> Result<()
     print_edit_result(context, "class", &answer, edit.dry_run)
 }
 
-/// Sends the changes that were made in a text editor.
+/// Opens the object `shown` in a text editor, and passes the user's changes to `send` as a merge patch.
 async fn edit_in_editor<T: Serialize, F: Future<Output = Result<Answer<T>, client::Error>>>(
     kind: Kind,
     name: &Name,

@@ -19,10 +19,11 @@ use serde_json::{Map, Value};
 
 use crate::interrupt::EditorGuard;
 
-/// The maximum length of the object's name within the file name, which the file system limits.
+/// The maximum number of characters of the object's name in the temporary file's name, since file systems limit the
+/// length of names.
 const FILE_NAME_PART_MAX: usize = 64;
 
-/// A document in an editor.
+/// An object that is being edited as a temporary YAML file.
 #[derive(Debug)]
 pub(super) struct EditorDraft {
     kind: Kind,
@@ -61,8 +62,8 @@ impl EditorDraft {
             .find(|command| !command.trim().is_empty())
             .ok_or_else(|| CliError::Usage("no editor: set VISUAL or EDITOR".to_owned()))?;
         let path = self.path.clone();
-        // The variable may contain flags, so a shell parses it. The trap makes the shell wait for the editor after Ctrl-C; unlike
-        // an ignored signal, it is not inherited.
+        // Run the editor through a shell, because `$VISUAL` or `$EDITOR` may contain flags. The trap makes the shell
+        // keep waiting for the editor after Ctrl-C. Unlike an ignored signal, a trap is not inherited by the editor.
         let run = move || {
             Command::new("sh")
                 .arg("-c")
@@ -90,7 +91,8 @@ impl EditorDraft {
         }
     }
 
-    /// Removes the file, or prints its path if its changes were not applied.
+    /// Removes the temporary file, or keeps it and prints its path if the changes were not applied. Returns `outcome`
+    /// unchanged.
     pub(super) fn clean_up<T>(
         self,
         outcome: Result<T, CliError>,
@@ -101,7 +103,7 @@ impl EditorDraft {
             Err(failure) => matches!(failure, CliError::Aborted | CliError::Usage(_)),
         };
         if settled {
-            // A leftover temporary file is harmless.
+            // Ignore a failure, because a leftover temporary file is harmless.
             fs::remove_file(&self.path).ok();
         } else {
             output::note(&format!("your text is kept in {}", self.path.display()));
@@ -110,7 +112,8 @@ impl EditorDraft {
     }
 }
 
-/// A name that is safe for any file system and editor; some treat colons as separators.
+/// Returns a name for the temporary file that is safe for any file system and editor. Colons are replaced, because some
+/// of them treat a colon as a separator.
 fn safe_temp_file_name(kind: &str, name: &str, process: u32) -> String {
     let name: String = name.chars().take(FILE_NAME_PART_MAX).collect();
     format!("ipamctl-{kind}-{}-{process}.yaml", name.replace(':', "_"))

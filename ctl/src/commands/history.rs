@@ -86,7 +86,8 @@ where
     Ok(())
 }
 
-/// Says how far back the cluster's history reaches. Nodes of 0.2.0 do not report it.
+/// Prints how far back the cluster's history reaches. `since` is `None` from a node of 0.2.0, which does not report
+/// that time.
 pub(super) fn print_history_start(since: Option<Time>) {
     if let Some(since) = since {
         output::note(&format!("the history reaches back to {since}"));

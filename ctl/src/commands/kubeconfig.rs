@@ -13,7 +13,7 @@ use serde_json::json;
 pub(super) async fn run_kubeconfig_command(context: &Context) -> Result<(), CliError> {
     let (settings, tenant) = (&context.settings, context.tenant()?);
     let endpoint = settings.endpoints[0].trim_end_matches('/');
-    // A wrong tenant or token is easier to understand now than in kubectl.
+    // Check the tenant and the token now, because an error here is easier to understand than a later error in kubectl.
     let client = settings.client_of(&settings.endpoints[..1])?;
     client.tenant_show(tenant).await?;
     if settings.token.is_some() && endpoint.starts_with("http://") {
@@ -32,7 +32,8 @@ pub(super) async fn run_kubeconfig_command(context: &Context) -> Result<(), CliE
     if let Some(ca_pem) = &settings.ca_pem {
         cluster["certificate-authority-data"] = encoded(ca_pem).into();
     }
-    // kubectl reads the environment variables by itself, and applies NO_PROXY only to those.
+    // Write `proxy-url` only for a single proxy without exceptions. kubectl reads the proxy environment variables by
+    // itself, and does not apply `NO_PROXY` to a `proxy-url`.
     let proxy = &settings.proxy;
     if let Some(url) = &proxy.https
         && proxy.http == proxy.https
@@ -45,7 +46,8 @@ pub(super) async fn run_kubeconfig_command(context: &Context) -> Result<(), CliE
         user["token"] = token.as_str().into();
     }
     if let Some(certificate) = &settings.certificate {
-        // kubectl takes from each field the blocks that it needs.
+        // Put the whole PEM text, certificate and key, into both fields. kubectl takes from each field the PEM blocks
+        // that it needs.
         user["client-certificate-data"] = encoded(certificate).into();
         user["client-key-data"] = encoded(certificate).into();
     }

@@ -54,7 +54,8 @@ pub(crate) async fn run_subcommand(cli: Cli) -> Result<(), CliError> {
         return config::run_config_command(&cli.global, command);
     }
     let settings = Settings::load(&cli.global)?;
-    // An archive is read without a client, whose certificates and token may be long gone.
+    // Run queries of an archive before creating a client: they need no cluster, and the client's certificates and token
+    // may be long gone.
     let output = Output::new(cli.global.output);
     match &cli.command {
         Command::Lookup {

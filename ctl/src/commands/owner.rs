@@ -24,7 +24,8 @@ pub(super) async fn run_owner_command(
     }
 }
 
-/// Each claim is one write, so an interrupted run is completed by running it again.
+/// Hands the claims of a Kubernetes cluster over to the cluster that replaces it. Each claim is one write, so running
+/// the command again completes an interrupted run.
 async fn owner_handover(context: &Context, asked: &OwnerHandover) -> Result<(), CliError> {
     let OwnerHandover {
         cluster,
@@ -148,7 +149,8 @@ pub(super) fn print_release_result(context: &Context, sum: &OwnerReleased) -> Re
         })
 }
 
-/// The revision that fences a release: `--as-of`, or else the current revision, which is printed before anything is sent.
+/// Returns the revision that fences a bulk release, so that blocks allocated later are kept. It is `--as-of`, or else
+/// the current revision, which is printed before anything is released.
 pub(super) async fn resolve_as_of_revision(
     context: &Context,
     tenant: &Name,

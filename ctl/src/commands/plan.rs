@@ -129,7 +129,8 @@ async fn pool_resize(context: &Context, asked: PoolResize) -> Result<(), CliErro
         }
         let stays = |cidr: &str| cidr.parse().is_ok_and(|cidr| !asked.remove.contains(&cidr));
         if pool.parent.is_none() && preview.at_revision.is_none() {
-            // This is an edit, which a cluster that is not upgraded yet accepts too.
+            // Add or remove a root pool's CIDRs with an ordinary edit instead of a resize, because a cluster that is
+            // not upgraded yet accepts an edit too.
             let mut cidrs = pool.cidrs;
             cidrs.retain(|there| stays(&there.cidr));
             cidrs.extend(asked.add.iter().map(|cidr| PoolCidr::from(cidr.as_str())));
@@ -145,7 +146,8 @@ async fn pool_resize(context: &Context, asked: PoolResize) -> Result<(), CliErro
     print_address_plan_change(context, name, "resized", preview, &answer.body).await
 }
 
-/// Shows the settings that would be lost, and merges only what it has shown.
+/// Runs `pool merge`. If settings would be lost or a gateway would move, it first shows a preview and asks for
+/// confirmation, and then merges only if the pools have not changed since the preview.
 async fn pool_merge(
     context: &Context,
     kept: &Name,
@@ -208,7 +210,7 @@ async fn print_address_plan_change(
     })
 }
 
-/// Notes on stderr whether a pool is an alias, or has any.
+/// Prints on stderr which pools a name stands for if it is an alias, and which aliases the pool has.
 pub(super) fn print_alias_note(pool: &Pool) {
     let (name, status) = (&pool.name, &pool.status);
     if !status.alias_of.is_empty() {
@@ -301,7 +303,8 @@ pub(super) async fn claim_move(
     print_claim_change(context, claim, &answer, request.generation, "moved")
 }
 
-/// Shows the result of a change that starts a new generation unless there was nothing to do.
+/// Prints the result of growing, handing over, renaming or moving a claim. If the claim still has its old `generation`,
+/// there was nothing to do, and it is reported as unchanged.
 fn print_claim_change(
     context: &Context,
     claim: &ClaimToChangeFlags,
@@ -319,7 +322,7 @@ fn print_claim_change(
     context.output.one(&answer.body)
 }
 
-/// The generation that the user named, or else the claim's current one.
+/// Returns the value of `--generation`, or else looks up the claim's current generation.
 async fn resolve_claim_generation(
     context: &Context,
     claim: &ClaimToChangeFlags,

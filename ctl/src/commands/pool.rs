@@ -15,7 +15,8 @@ pub(super) async fn run_pool_command(
     context: &Context,
     command: PoolCommand,
 ) -> Result<(), CliError> {
-    // A list across all tenants needs no tenant.
+    // Keep the error of a missing tenant until a subcommand needs the tenant, because `pool list --all-tenants` does
+    // not.
     let tenant = context.tenant();
     match command {
         PoolCommand::Create(create) => pool_create(context, &create).await,
@@ -171,7 +172,7 @@ async fn show_free_blocks(
     })
 }
 
-/// Fetches all pages of a pool's layout.
+/// Runs `pool map`: fetches all pages of the pool's layout, and prints them.
 async fn show_pool_map(
     context: &Context,
     tenant: &Name,
@@ -217,7 +218,8 @@ async fn show_pool_map(
     })
 }
 
-/// Whether the cluster, or the existing pool, is older than the field `allAddresses`. `--all-addresses` needed no field then.
+/// Whether a refusal shows that the cluster, or the existing pool, is older than the field `allAddresses`.
+/// `--all-addresses` needed no field in those versions, so the request can be repeated without the field.
 fn is_all_addresses_unsupported(problem: &api::Problem) -> bool {
     problem.known_code() == Some(api::problem::Code::VersionRefused)
         || problem

@@ -1,4 +1,4 @@
-//! Finds the pool for `claim create --cidr` without `--pool`. It never chooses between several.
+//! Finds the pool for `claim create --cidr` without `--pool`. If several pools contain the block, the user must choose.
 
 use api::fields::PoolRef;
 use api::views::Pool;
@@ -7,7 +7,7 @@ use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
 
-/// The only pool from which the tenant can claim the block.
+/// Returns the pool from which the tenant can claim the block `cidr`. Fails unless there is exactly one such pool.
 pub(super) async fn find_pool_for_block(
     context: &Context,
     cidr: &str,

@@ -18,7 +18,8 @@ use super::apply_slices::DepartedCluster;
 use super::restore::print_undo_hint;
 use crate::confirm::confirm;
 
-/// The objects to delete, in order: claims, then pools, children before their parents.
+/// The objects that `--prune` deletes, in order: claims, then pools with children before their parents. Each has its
+/// fence: a claim's generation or a pool's revision.
 #[derive(Debug, Default)]
 pub(super) struct PruneTargets(Vec<(Key, u64)>);
 
@@ -85,7 +86,8 @@ pub(super) async fn find_prune_targets(
     };
     pools.sort_by_cached_key(|(key, _, _)| std::cmp::Reverse(depth(key)));
     let pools = pools.into_iter().map(|(key, revision, _)| (key, revision));
-    // A range can be released only after the blocks and the smaller ranges in it.
+    // Release the smallest scope ranges first, and after the ordinary claims: a range can be released only after the
+    // blocks and the smaller ranges in it.
     ranges.sort_by_key(|(length, _)| std::cmp::Reverse(*length));
     let ranges = ranges.into_iter().map(|(_, range)| range);
     let all = claims.into_iter().chain(ranges).chain(pools);
@@ -95,7 +97,7 @@ pub(super) async fn find_prune_targets(
 }
 
 impl PruneTargets {
-    /// The claims of clusters that have left their slices.
+    /// Returns the claims of the Kubernetes clusters that have left their `KubeSlice` slices, as the objects to delete.
     pub(super) fn of_clusters(departed: &[DepartedCluster]) -> Self {
         Self(
             departed
@@ -155,7 +157,8 @@ impl PruneTargets {
                 let pool = client.pool_delete(&key.tenant, &key.name, Some(fence));
                 pool.await.map(drop)
             };
-            // In a dry run, a pool still holds the objects that would be deleted before it. So only the role counts.
+            // In a dry run, ignore every refusal except a missing permission. Nothing was really deleted, so a pool
+            // still holds the objects that a real run would have deleted before it.
             let outcome = match outcome {
                 Err(client::Error::Refused(problem))
                     if dry_run && problem.known_code() != Some(Code::Forbidden) =>

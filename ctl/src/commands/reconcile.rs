@@ -22,7 +22,8 @@ use super::restore::print_undo_hint;
 use crate::args::ReconcileArguments;
 use crate::confirm::confirm;
 
-/// Allocations per request. Even with the longest names, they fit the server's body size limit.
+/// The maximum number of allocations that one release request lists. Even with the longest names, they fit the server's
+/// body size limit.
 const ALLOCATIONS_PER_REQUEST_MAX: usize = 1_000;
 
 /// The report that `--report` writes and `--apply` reads. The API's response is accepted too.
@@ -46,7 +47,7 @@ pub(super) async fn run_reconcile_command(
     }
 }
 
-/// Sends the list of live owners, which releases the blocks of all others.
+/// Sends the list of live owners, so that the cluster releases the blocks of all other owners in the scope.
 async fn reconcile_with_live_owners(
     context: &Context,
     asked: &ReconcileArguments,
@@ -111,7 +112,7 @@ async fn reconcile_with_live_owners(
         };
         let client = context.client.with_dry_run();
         let trial = client.owners_reconcile(tenant, &trial);
-        // The real request reports any error.
+        // Ignore an error of this dry run, because the real request below reports it.
         if let Ok(would_be) = trial.await {
             require_any_matching_owner(asked, &request, &would_be.body)?;
         }
@@ -161,7 +162,8 @@ async fn reconcile_with_live_owners(
     written
 }
 
-/// Refuses a file in which no owner holds anything while others do. It may use other names, such as `node/worker-1` for `worker-1`.
+/// Refuses a file if none of its owners holds a block while other owners in the scope do. The file probably spells the
+/// names differently, such as `node/worker-1` for `worker-1`.
 fn require_any_matching_owner(
     asked: &ReconcileArguments,
     request: &OwnersReconcile,
@@ -261,7 +263,7 @@ fn read_live_owners(asked: &ReconcileArguments, path: &Path) -> Result<Vec<Strin
             _ => Ok(()),
         }
     })?;
-    // This applies to a dry run too: its report can be applied later without this check.
+    // Refuse an empty file even in a dry run, because the dry run's report can be applied later without this check.
     if entries.is_empty() && !asked.none_live {
         return Err(CliError::File(format!(
             "{} has no entries, so everything in the scope would be released; add --none-live if you intend that",
@@ -305,7 +307,7 @@ impl ReconcileReportFile {
         let mut text = serde_json::to_string_pretty(report)
             .map_err(|error| CliError::File(format!("cannot write JSON: {error}")))?;
         text.push('\n');
-        // A terminal or a pipe cannot be truncated.
+        // Truncate only a regular file, because a terminal or a pipe cannot be truncated.
         let emptied = match self.file.metadata() {
             Ok(about) if about.is_file() => self.file.set_len(0),
             _ => Ok(()),
@@ -315,7 +317,8 @@ impl ReconcileReportFile {
             .map_err(|source| cannot_write_report_error(&self.path, source))
     }
 
-    /// Writes nothing for a repeated epoch, whose response does not list what was released.
+    /// Returns the error for a run that repeats an epoch. No report is written then, because the response does not list
+    /// what was released.
     fn repeated_epoch_error(self) -> CliError {
         let path = self.path.display();
         CliError::Partial(format!(
@@ -337,7 +340,8 @@ fn format_released_blocks(found: &Reconciled) -> String {
     blocks.collect::<Vec<String>>().join("\n")
 }
 
-/// Formats the released blocks, the suspect owners and the missing ones.
+/// Formats a table of the released blocks, the suspect owners (not listed as live, but not released yet), and the
+/// listed owners that hold no block.
 fn format_reconcile_table(found: &Reconciled, wide: bool) -> String {
     let mut rows: Vec<Vec<String>> = Vec::new();
     for one in &found.released {

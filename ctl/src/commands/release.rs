@@ -26,7 +26,7 @@ struct ReleaseTarget {
 struct ReleaseOutcomes {
     released: Vec<Answer<Claim>>,
     failures: Vec<CliError>,
-    /// Claims that were not tried because the cluster became unavailable.
+    /// The number of claims that were not tried because the cluster became unavailable.
     untried: usize,
 }
 
@@ -66,7 +66,7 @@ async fn release_by_name(
             "--generation applies only to a single claim".to_owned(),
         ));
     }
-    // Confirm before any request, so that declining works without a node.
+    // Ask for confirmation before any request, so that the user can decline even if no node is reachable.
     let (what, word) = match release.names.as_slice() {
         [one] => (format!("claim {one}"), one.to_string()),
         several => {
@@ -194,7 +194,7 @@ fn print_released_claims(
     let claims: Vec<Claim> = released.map(|answer| answer.body).collect();
     context.output.list(&claims, None)?;
     for failure in &outcomes.failures {
-        // A failure to write to stderr cannot be reported.
+        // Ignore a failure to write to stderr, because there is nowhere to report it.
         failure.print(&mut io::stderr().lock()).ok();
     }
     require_no_failures(&outcomes.failures, outcomes.untried, total)

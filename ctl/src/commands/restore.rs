@@ -16,7 +16,7 @@ use super::selection::require_no_failures;
 use crate::args::ClaimRestore;
 use crate::confirm::confirm;
 
-/// Prints the command that restores the claims which these revisions have released.
+/// Prints the `ipamctl claim restore` command that brings back the claims released at `revisions`.
 pub(super) fn print_undo_hint(
     context: &Context,
     tenant: &Name,
@@ -77,7 +77,8 @@ pub(super) async fn run_claim_restore(
             return context.changed("claim", &answer, done, dry_run);
         }
         let is_last = answer.as_ref().is_err_and(is_outage);
-        // Dry runs do not see each other.
+        // Report a failure if an earlier claim of this run already got the same block. Dry runs do not see each other's
+        // results, so the node would grant the block to both.
         let answer = answer.map_err(CliError::from).and_then(|it| {
             let (pool, block) = (
                 it.body.status.pool.to_string(),
@@ -120,7 +121,8 @@ pub(super) async fn run_claim_restore(
     require_no_failures(&failures, untried, targets.len())
 }
 
-/// The name and generation of the selected releases. The latest comes first, so it gets a name or block that several have had.
+/// Finds the released claims that the flags select, asks for confirmation, and returns each claim's name and
+/// generation. The latest release comes first, so that it gets a name or block that several releases share.
 async fn select_and_confirm(
     context: &Context,
     tenant: &Name,

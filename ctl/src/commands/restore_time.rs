@@ -1,7 +1,8 @@
-//! Prints the time from which a continuous backup restores a pool that `pool delete --cascade` deletes.
+//! Prints the time to which a continuous backup must be restored to undo `pool delete --cascade`.
 //!
-//! The event `poolDeleted` does not give that time: it belongs to the last batch, and earlier batches have released most claims.
-//! All times come from the cluster, because `ipamd restore --until` compares them with the times in its log.
+//! The event `poolDeleted` does not give that time: it belongs to the last batch, and earlier batches have released
+//! most claims. All times come from the cluster, because `ipamd restore --until` compares them with the times in its
+//! log.
 
 use std::time::Duration;
 
@@ -12,13 +13,15 @@ use ctl_core::failure::CliError;
 use ctl_core::output;
 use ipam_types::name::Name;
 
-/// The distance of the printed time from the writes before and after it. The nodes' readings of the cluster's time differ slightly.
+/// The margin between the printed restore time and the writes before and after it. It is needed because the nodes'
+/// readings of the cluster's time differ slightly.
 const MARGIN_MS: u64 = 50;
 /// Number of releases that are read to find the first one of a batch.
 const RELEASES_READ_MAX: u64 = 100;
 
-/// Prints the time before the first batch is sent, so that an interruption cannot lose it. Returns `false` if the caller may not
-/// read the cluster's time; [`print_time_before_batch`] then finds it afterwards.
+/// Prints the restore time before the first batch of the deletion is sent, so that an interruption cannot lose it.
+/// Returns `false` if the caller may not read the cluster's time; [`print_time_before_batch`] then finds the restore
+/// time afterwards.
 pub(super) async fn print_time_before_deletion(
     context: &Context,
     pool: &Name,
@@ -26,7 +29,8 @@ pub(super) async fn print_time_before_deletion(
     let (client, tenant) = (&context.client, context.tenant()?);
     let shown = unless_refused(client.pool_show(tenant, pool).await)?;
     if let Some(since) = shown.and_then(|it| it.draining_since()) {
-        // The first batch drains the pool and releases claims at the same instant.
+        // Check whether an earlier run began the deletion. Its first batch would have drained the pool and released
+        // claims at the same instant.
         let releases = releases_since(context, since.to_string()).await?;
         if releases.iter().any(|(_, at)| *at == since) {
             output::note(&format!(
@@ -47,7 +51,8 @@ pub(super) async fn print_time_before_deletion(
     Ok(true)
 }
 
-/// Prints the time just before the batch with this revision. Returns `false` if the history shows no claim that it released.
+/// Prints, as the restore time, the time just before the batch with this revision. Returns `false` if the history shows
+/// no claim that the batch released.
 pub(super) async fn print_time_before_batch(context: &Context, revision: u64) -> bool {
     // The batch has succeeded, so a failure of this read must not fail the command.
     let releases = releases_since(context, revision.to_string()).await;
@@ -75,7 +80,8 @@ async fn releases_since(context: &Context, since: String) -> Result<Vec<(u64, Ti
         .collect())
 }
 
-/// The deletion does not depend on these reads, so it goes on if a node refuses one.
+/// Turns a refused read (a status below 500) into `None`. The deletion does not depend on the reads for the restore
+/// time, so it goes on without them.
 fn unless_refused<T>(answer: Result<Answer<T>, client::Error>) -> Result<Option<T>, CliError> {
     match answer {
         Err(client::Error::Refused(problem)) if problem.status < 500 => Ok(None),

@@ -9,14 +9,16 @@ use ipam_types::name::Name;
 
 use crate::confirm::confirm;
 
-/// A claim as it was listed. It has only the fields that fence a change, to limit memory.
+/// A claim that a selector matched. To limit memory, it has only the name, and the generation and revision that fence a
+/// change.
 pub(super) struct SelectedClaim {
     pub(super) name: Name,
     pub(super) generation: u64,
     pub(super) revision: u64,
 }
 
-/// Lists the claims that match, and asks for their number before they are `done`, such as "released".
+/// Lists the claims that match the selector, and asks the user to confirm by typing their number. `done` is the verb
+/// for the prompt, such as "released".
 pub(super) async fn select_and_confirm(
     context: &Context,
     selector: &str,
@@ -41,7 +43,7 @@ pub(super) async fn select_and_confirm(
     Ok(claims)
 }
 
-/// Fails if any of `total` changes did. `untried` counts those that an outage prevented.
+/// Returns an error if any of the `total` changes failed. `untried` is the number of changes that an outage prevented.
 pub(super) fn require_no_failures(
     failures: &[CliError],
     untried: usize,

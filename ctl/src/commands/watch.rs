@@ -99,7 +99,8 @@ impl EventLine {
     }
 }
 
-/// Fixed column widths, because events arrive one by one. Most values fit.
+/// Formats one line of the event table. The column widths are fixed, because events are printed one by one; most values
+/// fit.
 fn format_columns(cells: [&str; 8], all_tenants: bool) -> String {
     const COLUMN_GAP: usize = 3;
     const COLUMN_WIDTHS: [usize; 8] = [24, 9, 13, 12, 24, 18, 12, 0];

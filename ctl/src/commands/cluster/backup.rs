@@ -13,7 +13,7 @@ use ctl_core::output;
 use ctl_core::progress::Progress;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// The checksum that ends a backup.
+/// The size of the CRC-32C checksum at the end of a backup.
 const CHECKSUM_BYTES: usize = 4;
 
 pub(super) async fn run_backup_command(
@@ -40,21 +40,24 @@ pub(super) async fn run_backup_command(
     })
 }
 
-/// These names sort chronologically.
+/// Returns the file name for a backup taken at `time`, such as `ipamd-20260301T120000Z.backup`. The names sort
+/// chronologically.
 fn nightly_name(time: Time) -> String {
     let time = time.to_string();
     let seconds = time.split('.').next().unwrap_or(&time);
     format!("ipamd-{}Z.backup", seconds.replace([':', '-'], ""))
 }
 
-/// Any other name was chosen by an operator, and says nothing about the file's age.
+/// Whether `name` is a file name that `nightly_name` generates. Any other name was chosen by an operator, and says
+/// nothing about the file's age.
 fn is_nightly_name(name: &str) -> bool {
     let stem = name.strip_suffix(".backup");
     let time = stem.and_then(|it| it.strip_prefix("ipamd-")?.parse().ok());
     time.is_some_and(|time| nightly_name(time) == name)
 }
 
-/// Deletes all but the newest nightly backups in a directory. The one just `taken` is the newest, even if a clock was wrong.
+/// Deletes all but the newest `keep` backups with generated names in a directory. The backup just `taken` counts as the
+/// newest, even if a clock was wrong.
 fn delete_old_backups(folder: &Path, taken: &str, keep: usize) -> io::Result<()> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(folder)? {
@@ -84,7 +87,8 @@ async fn save_backup(context: &Context, path: &Path) -> Result<(), CliError> {
     let mut unfinished = path.as_os_str().to_owned();
     unfinished.push(".part");
     let unfinished = PathBuf::from(unfinished);
-    // A service manager or a Job ends a backup with this signal; by default it would leave the file behind.
+    // Handle SIGTERM, with which a service manager or a Kubernetes Job stops a backup. The default action would leave
+    // the partial file behind.
     let mut terminated = signal(SignalKind::terminate()).map_err(failed)?;
     let (mut file, unfinished) = PartialBackup::create(unfinished).map_err(failed)?;
     let size = tokio::select! {
@@ -99,13 +103,14 @@ async fn save_backup(context: &Context, path: &Path) -> Result<(), CliError> {
     Ok(())
 }
 
-/// A file that must not stay if the command fails or is interrupted.
+/// The path of an unfinished backup file. Dropping this guard deletes the file, so that a failed or interrupted command
+/// leaves nothing behind.
 pub(super) struct PartialBackup(PathBuf);
 
 impl PartialBackup {
     pub(super) fn create(path: PathBuf) -> io::Result<(File, Self)> {
         let mut options = File::options();
-        // A backup has all allocations and the hashes of all tokens.
+        // Only the owner may read the file, because a backup has all allocations and the hashes of all tokens.
         options.write(true).create(true).truncate(true).mode(0o600);
         Ok((options.open(&path)?, Self(path)))
     }
@@ -113,7 +118,7 @@ impl PartialBackup {
 
 impl Drop for PartialBackup {
     fn drop(&mut self) {
-        // After success it has been renamed.
+        // Ignore a failure: after a successful backup the file has been renamed, so this path no longer exists.
         std::fs::remove_file(&self.0).ok();
     }
 }
@@ -146,7 +151,8 @@ pub(super) async fn copy_backup(
     failed: impl Fn(io::Error) -> CliError,
     on_chunk: impl Fn(u64),
 ) -> Result<(), CliError> {
-    // The last bytes are kept back until it is known that nothing follows them.
+    // Hold back the last `CHECKSUM_BYTES` bytes received so far. If the download ends there, they are the checksum
+    // rather than data.
     let (mut held, mut sum) = (Vec::new(), 0);
     while let Some(bytes) = backup.next().await? {
         held.extend_from_slice(&bytes);

@@ -7,7 +7,7 @@ use ctl_core::failure::CliError;
 use ctl_core::output::{self, Column, Row, columns};
 use serde::Serialize;
 
-/// One node's digest, or why it has none.
+/// A row of `cluster digest`: a node's digest, or the error that the node returned instead.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct NodeDigest {
@@ -21,7 +21,8 @@ struct NodeDigest {
 impl Row for NodeDigest {
     const COLUMNS: &'static [Column] = columns!("ENDPOINT" "REVISION" "INDEX" "DIGEST" "ERROR");
 
-    /// An endpoint without a digest still gets a line, so that lines and endpoints correspond.
+    /// Returns the digest for `-o name`, or `-` if the node gave none, so that the output has one line for each
+    /// endpoint.
     fn name(&self) -> String {
         let digest = self.digest.map(|shown| shown.digest.to_string());
         digest.unwrap_or_else(|| "-".to_owned())
@@ -39,12 +40,13 @@ impl Row for NodeDigest {
     }
 }
 
-/// Asks each node separately for the same revision. A node that does not answer does not affect the others' results.
+/// Asks each node separately for its digest at the same revision, and compares the digests. A node that does not answer
+/// does not affect the other nodes' results.
 pub(super) async fn compare_node_digests(
     context: &Context,
     revision: Option<u64>,
 ) -> Result<(), CliError> {
-    // The node's error is reported when it is asked for its digest.
+    // Ignore a failure here: the node's error is reported below, when the node is asked for its digest.
     let cluster = context.client.cluster_show().await.ok();
     let endpoints = node_endpoints(context, cluster.map(|answer| answer.body).as_ref());
     let mut revision = revision;
@@ -86,7 +88,8 @@ pub(super) async fn compare_node_digests(
     }
 }
 
-/// The given endpoints. If only one was given, the endpoints that all members advertise.
+/// Returns the endpoints of the nodes to ask: those that the user configured. If there is only one, adds the URLs that
+/// the other members advertise.
 pub(super) fn node_endpoints(context: &Context, cluster: Option<&Cluster>) -> Vec<String> {
     let given = &context.settings.endpoints;
     let ([one], Some(cluster)) = (given.as_slice(), cluster) else {
@@ -98,8 +101,9 @@ pub(super) fn node_endpoints(context: &Context, cluster: Option<&Cluster>) -> Ve
     std::iter::once(one.clone()).chain(others).collect()
 }
 
-/// A node's digest at a revision, by default its latest. The latest is also requested by number: the digest changes with the clock
-/// while the revision stays the same, so only the digest at the revision's first entry is comparable.
+/// Fetches a node's digest at `revision`, or at the node's latest revision. Even the latest revision is requested by
+/// number: the current digest changes with the log clock while the revision stays the same, so only the digest at the
+/// revision's first entry is comparable.
 async fn fetch_node_digest(
     context: &Context,
     endpoint: &str,

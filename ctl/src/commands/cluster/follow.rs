@@ -1,9 +1,10 @@
 //! `ipamctl cluster backup --follow`: polls the cluster's log into a [`backup_dir`], and takes full backups meanwhile.
 //!
-//! 1. A mark is the time of the majority of the nodes, or this host's time if that is earlier. Both are taken before the read
-//!    index. See [`choose_mark`] for a wrong clock.
+//! 1. A *mark* is a time up to which the backup is complete. It is the time of the majority of the nodes, or this
+//!    host's time if that is earlier. Both are taken before the read index. See [`choose_mark`] for a wrong clock.
 //! 2. The cluster learns of a mark only after the mark is synced, and the files that a restore needs are checked.
-//! 3. A failure of the cluster is retried forever, with the credentials read again. A failure to write the log ends the command.
+//! 3. A failure of the cluster is retried forever, with the credentials read again. A failure to write the log ends the
+//!    command.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -25,19 +26,23 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::backup::{PartialBackup, copy_backup};
 
-/// It bounds both the lag and the number of syncs.
+/// The interval between polls of the cluster's log. It bounds both the backup's lag and the number of disk syncs.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// After a frame of this size, the node probably has more.
+/// If a poll returns at least this many bytes of entries, the node probably has more, and the next poll follows without
+/// a pause.
 const BACKLOG_BYTES: usize = 128 << 10;
-/// The interval of marks in an idle cluster. After entries, the next poll asks for one.
+/// How often an idle cluster is asked for a mark, the time up to which the backup is complete. After a poll that
+/// brought entries without a mark, the next poll asks at once.
 const MARK_INTERVAL: Duration = Duration::from_millis(900);
 const REQUEST_DEADLINE: Duration = Duration::from_secs(4);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// The pause after a failed full backup, while the log continues.
+/// The pause before a failed full backup is tried again. Copying the log continues meanwhile.
 const FULL_RETRY_INTERVAL: Duration = Duration::from_mins(1);
-/// A clock that is further than this before the last mark has stepped back.
+/// How far a clock may be behind the last mark (the time up to which the backup is complete) before it counts as having
+/// stepped back.
 const CLOCK_JITTER_MAX_MS: u64 = 2_000;
-/// How far one clock may advance the mark without the other. It must be far less than `--keep-for`, since marks decide pruning.
+/// How far the later of the cluster's and this host's clock may advance the mark while the other clock has stepped
+/// back. It must be far less than `--keep-for`, since marks decide which files are pruned.
 const UNCONFIRMED_STEP_MAX_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 86_400_000;
 
@@ -49,11 +54,12 @@ struct Follower<'a> {
     stream: Option<ClusterStream>,
 }
 
-/// The backup of one cluster.
+/// The state of the continuous backup of one cluster.
 struct ClusterStream {
-    /// At most one download. These two come first, so that they are dropped before the lock.
+    /// The running download of a full backup, if any. This field and `downloaded` come first, so that they are dropped
+    /// before `writer` releases the directory's lock.
     downloads: JoinSet<Result<FullBackup, FollowError>>,
-    /// It waits until the log has reached it.
+    /// A finished full backup, which is added to the directory once the copied log has reached the backup's index.
     downloaded: Option<FullBackup>,
     writer: BackupWriter,
     mark_due: Instant,
@@ -61,7 +67,7 @@ struct ClusterStream {
     is_announced: bool,
 }
 
-/// A verified and synced download.
+/// A full backup that has been downloaded, verified and synced, but not yet added to the directory.
 struct FullBackup {
     _file: PartialBackup,
     index: u64,
@@ -70,7 +76,7 @@ struct FullBackup {
 }
 
 enum FollowError {
-    /// Another attempt or another node may succeed.
+    /// A request to the cluster failed. It is retried, because another attempt or another node may succeed.
     Cluster(CliError),
     Disk(CliError),
 }
@@ -116,7 +122,7 @@ pub(super) async fn follow_cluster(
         error = follower.run(context.settings.token.is_some()) => return Err(error),
         _ = terminated.recv() => {}
     }
-    // A last mark, if the cluster still runs.
+    // After SIGTERM, poll once more to record a last mark, if the cluster still answers.
     if let Some(stream) = &mut follower.stream
         && stream.writer.check_files().is_ok()
     {
@@ -143,7 +149,8 @@ impl Follower<'_> {
                 Err(FollowError::Cluster(error)) => error,
             };
             let status = refusal(&error).map(|problem| problem.status);
-            // A token may be replaced, as after a restore. Too low a role, or no credential, is a mistake in the setup.
+            // Give up if the backup has never worked and the access role is too low or there is no token, because the
+            // setup is then wrong. Retry a rejected token, which may be replaced, as after a restore.
             if !has_worked && (status == Some(403) || (status == Some(401) && !has_token)) {
                 return error;
             }
@@ -164,14 +171,15 @@ impl Follower<'_> {
             }
             sleep(RETRY_INTERVAL).await;
             failures += 1;
-            // A token file that is being replaced cannot be read for a moment.
+            // Keep the old client if the settings cannot be loaded: a token file that is being replaced is unreadable
+            // for a moment.
             if let Ok(client) = self.reconnect(failures) {
                 self.client = client;
             }
         }
     }
 
-    /// A client with the current credentials, which starts at another endpoint after each failure.
+    /// Creates a client with freshly read credentials. Its first endpoint rotates with the number of `failures`.
     fn reconnect(&self, failures: usize) -> Result<Client, CliError> {
         let mut settings = Settings::load(self.global)?;
         let first = failures % settings.endpoints.len();
@@ -211,7 +219,8 @@ impl Follower<'_> {
         Ok(())
     }
 
-    /// Opens the backup of the cluster that answers. It takes a full backup if there is none, or if that cluster's log has `ended`.
+    /// Opens the continuous backup of the cluster that answers. Takes a full backup first if there is none, or if
+    /// `ended` names that cluster, whose log then cannot be continued.
     async fn start_stream(&mut self, ended: Option<u128>) -> Result<(), FollowError> {
         if let Some(mut stream) = self.stream.take() {
             stream.downloads.shutdown().await;
@@ -257,7 +266,7 @@ impl ClusterStream {
         }
     }
 
-    /// Appends the next frame, and returns the size of its entries.
+    /// Fetches the next frame of log entries and appends it to the backup. Returns the size of the entries in bytes.
     async fn poll(&mut self, client: &Client) -> Result<usize, FollowError> {
         let now = Instant::now();
         let consistency = if now >= self.mark_due {
@@ -266,7 +275,8 @@ impl ClusterStream {
             Consistency::Local
         };
         let frame = read_frame(client, consistency, Some(self.cursor())).await;
-        // Without a quorum there is no mark, but a local read still gets the last entries.
+        // After a failure, postpone the next mark, so that the next poll is a local read. Without a quorum there can be
+        // no mark, but a local read still gets the last entries.
         let frame = frame
             .inspect_err(|_| self.mark_due = Instant::now() + RETRY_INTERVAL + POLL_INTERVAL * 2)?;
         if frame.mark_ms.is_none() && frame.entries.is_empty() {
@@ -300,7 +310,7 @@ impl ClusterStream {
             add_full(&mut self.writer, &full, keep_ms)?;
         }
         let is_idle = self.downloads.is_empty() && self.downloaded.is_none();
-        // While the log catches up, its last mark would date the full backup too early.
+        // Start no full backup until the log has caught up, because an old mark would date the full backup too early.
         let is_allowed = self.is_announced && Instant::now() >= self.full_allowed;
         if is_idle && is_allowed && self.writer.is_full_due(keep_ms.min(DAY_MS)) {
             let mark_ms = cursor.complete_until.map_or(0, |time| time.0);
@@ -341,9 +351,11 @@ async fn read_frame(
     Ok(frame)
 }
 
-/// The earlier of the cluster's and this host's time, so that a clock that is ahead cannot overstate how far the backup reaches.
+/// Chooses the next mark, the time up to which the backup is complete. It is the earlier of the cluster's and this
+/// host's time, so that a clock that is ahead cannot overstate how far the backup reaches.
 ///
-/// If the earlier clock has stepped back behind the last mark, and the later clock continues from that mark, the later one counts.
+/// If the earlier clock has stepped back behind the last mark, and the later clock continues from that mark, the later
+/// clock is used.
 fn choose_mark(last_ms: u64, cluster_ms: u64, own_ms: u64) -> u64 {
     let (earlier_ms, later_ms) = (cluster_ms.min(own_ms), cluster_ms.max(own_ms));
     if earlier_ms.saturating_add(CLOCK_JITTER_MAX_MS) >= last_ms {
@@ -410,7 +422,7 @@ fn refusal(error: &CliError) -> Option<&api::Problem> {
 }
 
 fn print_retried_error(error: &CliError, next: &str) {
-    // A failure to write to stderr cannot be reported.
+    // Ignore a failure to write to stderr, because there is nowhere to report it.
     error.print(&mut std::io::stderr().lock()).ok();
     output::note(next);
 }

@@ -18,7 +18,7 @@ use crate::confirm::confirm;
 
 use super::{print_cluster_status, print_membership_change};
 
-/// Pause between two attempts.
+/// The pause before a refused membership change is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 pub(super) async fn member_add(context: &Context, add: MemberAdd) -> Result<(), CliError> {
@@ -118,8 +118,9 @@ async fn add_and_promote_member(
     Ok(cluster)
 }
 
-/// Retries while the cluster refuses for a transient reason, and prints once what it is waiting for. After a timeout, the earlier
-/// steps remain done; `rest` is the command that performs the others.
+/// Retries `ask` while the cluster refuses it for a transient reason, and prints once what it is waiting for. After a
+/// timeout, the earlier steps remain done, and the user is told to run `ipamctl cluster {rest}` for the remaining
+/// steps.
 async fn retry_until_accepted<F: Future<Output = Result<Answer<Cluster>, Error>>>(
     until: Instant,
     waiting: &str,
@@ -155,7 +156,7 @@ fn is_name_resolution_error(detail: &str) -> bool {
     detail.contains(Member::NAME_UNRESOLVED)
 }
 
-/// The problem, if it is a transient refusal.
+/// Returns the API problem if `error` is a refused membership change, which may succeed later.
 fn as_transient_refusal(error: &Error) -> Option<&Problem> {
     match error {
         Error::Refused(problem) => {

@@ -109,9 +109,9 @@ fn print_membership_change(id: u64, done: &str, hint: &str, dry_run: DryRun) {
 async fn upgrade_state_version(context: &Context, destroy: ConfirmFlags) -> Result<(), CliError> {
     let dry_run = destroy.dry_run;
     let before = context.client.cluster_show().await?.body.state_version;
-    // Scripts written for 0.2.0 run this command without --yes.
+    // Prompt only on a terminal, because scripts written for 0.2.0 run this command without `--yes`.
     if !destroy.is_confirmed() && io::stdin().is_terminal() {
-        // Check that the cluster would accept it before prompting.
+        // Before prompting, check with a dry run that the cluster would accept the upgrade.
         let trial = context.writer(DryRun { dry_run: true });
         let newest = upgrade_target_version(&trial.cluster_upgrade().await?.body)?;
         let what = format!(
@@ -131,8 +131,8 @@ async fn upgrade_state_version(context: &Context, destroy: ConfirmFlags) -> Resu
     print_cluster_status(context, &cluster)
 }
 
-/// The newest state version that a member supports. Fails if the responding node is older, because that node reports success
-/// once its own newest version is active.
+/// Returns the newest state version that any member supports. Fails if the responding node does not support that
+/// version, because the node would report success as soon as its own newest version is active.
 fn upgrade_target_version(cluster: &Cluster) -> Result<u32, CliError> {
     let members = || cluster.members.iter();
     let known = members().filter_map(|member| member.knows_state_version);

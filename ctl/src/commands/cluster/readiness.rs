@@ -12,8 +12,8 @@ use super::digest::node_endpoints;
 /// The timeout per node, so that a hung node does not block the status.
 const READINESS_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// One line per reason and per warning. Unreachable nodes are omitted: this host may not be able to reach all of them, and the
-/// status already shows when the leader last heard from each.
+/// Asks every node for `/readyz`, and returns one line for each reason and each warning. Unreachable nodes are omitted:
+/// this host may not be able to reach every node, and the status already shows when the leader last heard from each.
 pub(super) async fn fetch_readiness_lines(context: &Context, cluster: &Cluster) -> Vec<String> {
     let mut asked = JoinSet::new();
     for endpoint in node_endpoints(context, Some(cluster)) {

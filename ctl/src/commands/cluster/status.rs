@@ -77,7 +77,8 @@ fn format_backup_status(backup: BackupStatus) -> String {
     format!("Backup:   {text}\n")
 }
 
-/// A backup follower with this lag gets a warning. After a week it counts as retired. The alerts have the same limits.
+/// The lag of a backup follower at which the status shows a warning: from a minute to a week. After a week the follower
+/// counts as retired. The Prometheus alerts have the same limits.
 const BACKUP_LAG_WARNING_MS: std::ops::Range<u64> = 60_000..7 * 86_400_000;
 const BACKUP_AGE_WARNING_MS: u64 = 26 * 3_600_000;
 
@@ -93,11 +94,11 @@ fn backup_warning(backup: BackupStatus) -> Option<&'static str> {
         .then_some("The last backup is more than a day old: check the job that takes it.")
 }
 
-/// A member that has been silent for longer gets a warning.
+/// How long a member may be silent before the status warns about it.
 const LAST_CONTACT_WARNING_MS: u64 = 10_000;
-/// A voter that has been silent for longer does not count towards the quorum. Members report every second.
+/// How long a voter may be silent before the status stops counting it towards the quorum. Members report every second.
 const QUORUM_CONTACT_TIMEOUT_MS: u64 = 3_000;
-/// A member that lags by more entries gets a warning.
+/// How many log entries a member may lag behind before the status warns about it.
 const LAG_WARNING_ENTRIES: u64 = 10_000;
 
 /// The problems of the cluster, each with its remedy.
@@ -116,7 +117,8 @@ fn cluster_warnings(cluster: &Cluster) -> Vec<String> {
     let reachable_leader = cluster
         .leader
         .filter(|id| *id != cluster.node && responsive.contains(id));
-    // A node still names the last leader after the quorum is lost.
+    // Determine the quorum from the responsive voters, because a node still names the last leader after the quorum is
+    // lost.
     let has_quorum = responsive.len() * 2 > voters;
     let mut advice = Vec::new();
     if cluster.cluster_id.is_none() {
@@ -175,7 +177,7 @@ fn member_warning(member: &Member, cluster: &Cluster, has_quorum: bool) -> Optio
         .last_contact_ms
         .filter(|ms| *ms > LAST_CONTACT_WARNING_MS);
     if let Some(ms) = silent {
-        // Replacing a member needs a leader.
+        // Suggest `cluster replace` only if there is a quorum, because replacing a member needs a leader.
         let replace = has_quorum
             .then(|| format!(" If its disk or machine is lost: ipamctl cluster replace {id}"));
         return Some(format!(
@@ -196,7 +198,8 @@ fn member_warning(member: &Member, cluster: &Cluster, has_quorum: bool) -> Optio
     })
 }
 
-/// The active state version, when it was activated, and whether a newer one is available.
+/// Formats the "State:" line of the status: the active state version, the revision that activated it, and whether a
+/// newer version is available.
 fn format_state_version(cluster: &Cluster, active: u32) -> String {
     let since = cluster.state_version_revision;
     let since = since.map_or_else(String::new, |revision| {

@@ -1,4 +1,5 @@
-//! The decision that opens restored pools: whether the old cluster went on serving after the restored state.
+//! Decides whether restored pools may be opened, by asking whether the old cluster went on serving after the time of
+//! the restored state.
 
 use std::io::{self, IsTerminal};
 
@@ -23,7 +24,8 @@ const WAYS_FORWARD: &str = "No pool was opened, because ipamd could allocate add
 
 const RECORD_FIRST: &str = "If a client got an address or a longer lease after the restored time, or in the two seconds before it, ipamd can allocate that address again. First list such addresses in a CSV file with the columns name, cidr, pool, owner and ttlSeconds, and pass it to 'ipamctl --tenant TENANT cluster recover --keep-closed FILE'.";
 
-/// Succeeds if nothing after `complete_until` is missing. Asks the operator, unless there is an answer already.
+/// Succeeds if the restored state lacks no writes after `complete_until`, or if the operator says that they have been
+/// recorded. Prompts the operator unless `answer` is given.
 pub(super) async fn require_nothing_missing(
     complete_until: Time,
     tail: Option<&RestoredTail>,
@@ -58,7 +60,8 @@ async fn ask_operator(complete_until: Time) -> Result<KeptServing, CliError> {
     })
 }
 
-/// Names the pools in which the last writes before a loss are the most likely.
+/// Returns a message that names the pools written in the last minute of the restored state. They are the most likely to
+/// lack writes from just before the old cluster was lost.
 pub(super) fn describe_recent_pools(tail: &RestoredTail) -> String {
     let named = tail.recent_pools.join(", ");
     let unnamed = tail

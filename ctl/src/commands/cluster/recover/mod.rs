@@ -1,4 +1,5 @@
-//! The status and the end of a recovery. `ctl_import::recover` applies its files.
+//! Shows the status of a recovery, and ends it. The files of `cluster recover FILE` are applied by
+//! `ctl_import::recover`.
 
 mod decision;
 pub(super) mod open_pool;

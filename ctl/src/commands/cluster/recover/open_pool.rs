@@ -13,7 +13,8 @@ use serde_json::json;
 use super::decision::require_nothing_missing;
 use crate::args::KeptServing;
 
-/// Succeeds if the pool is not a closed pool of the restored state, or if that state lacks nothing.
+/// Checks that `pool drain --end` may open the pool. If a restore has closed the pool, the restored state must lack no
+/// writes. Any other pool passes.
 pub(in crate::commands) async fn require_pool_may_open(
     context: &Context,
     name: &Name,
@@ -22,7 +23,7 @@ pub(in crate::commands) async fn require_pool_may_open(
 ) -> Result<(), CliError> {
     let (client, tenant) = (&context.client, context.tenant()?);
     let pool = match client.pool_show(tenant, name).await {
-        // The edit reports that the pool is missing.
+        // Let a missing pool pass, because the edit that follows reports it.
         Err(client::Error::Refused(problem)) if problem.status == 404 => return Ok(()),
         answer => answer?.body,
     };
@@ -34,7 +35,8 @@ pub(in crate::commands) async fn require_pool_may_open(
     let Some(restore) = restore.filter(|it| it.has_closed(&pool)) else {
         return Ok(());
     };
-    // No question is asked if the caller may not open the pool, or if it waits for its controllers.
+    // Try the edit as a dry run first, so that the user is not prompted if the edit would fail anyway: the caller may
+    // lack the permission, or the pool may be waiting for its controllers.
     let (trial, patch) = (client.with_dry_run(), json!({ "drain": false }));
     trial.pool_edit(tenant, name, &patch, None).await?;
     let tail = match recovery.tail {
@@ -42,7 +44,8 @@ pub(in crate::commands) async fn require_pool_may_open(
         None => read_tail_of_cluster(context).await?,
     };
     let marked_time = tail.as_ref().and_then(|it| it.complete_until);
-    // Scripts that were written for 0.6.0 give no answer.
+    // In a dry run or without a terminal, assume the answer `no`, because scripts written for 0.6.0 do not pass
+    // `--kept-serving`.
     let is_unasked = dry_run.dry_run || !io::stdin().is_terminal();
     let answer = kept_serving.or(is_unasked.then_some(KeptServing::No));
     let complete_until = marked_time.unwrap_or(restore.backup_at);
@@ -55,7 +58,8 @@ pub(in crate::commands) async fn require_pool_may_open(
     Ok(())
 }
 
-/// A node of 0.6.0 shows the end of the restored state only to a caller that may read all tenants.
+/// Reads the end of the restored state from the cluster-wide recovery status, the only place where a node of 0.6.0
+/// shows it. That needs permission to read all tenants; without it, this function warns and returns `None`.
 async fn read_tail_of_cluster(context: &Context) -> Result<Option<RestoredTail>, CliError> {
     match context.client.recovery_show().await {
         Err(client::Error::Refused(problem)) if problem.status == 403 => {

@@ -43,7 +43,8 @@ impl RecoveryStatus {
         self.cluster.active || self.tenants.iter().any(|tenant| tenant.roll_call)
     }
 
-    /// The last mark of a continuous backup.
+    /// The time up to which the restored state is complete, if it came from a continuous backup: that backup's last
+    /// mark.
     fn marked_time(&self) -> Option<Time> {
         self.tail.as_ref()?.complete_until
     }
@@ -53,33 +54,36 @@ impl RecoveryStatus {
         Some(self.marked_time().unwrap_or(restore.backup_at))
     }
 
-    /// A nightly backup always lacks writes. No question remains once files or agents have reported on every pool.
+    /// Whether the operator must say if the old cluster went on serving. That is always so after a restore from a
+    /// continuous backup. A nightly backup always lacks writes, so no question remains once files or agents have
+    /// reported on every pool.
     fn needs_decision(&self) -> bool {
         let is_unreported = |it: &TenantRecoveryStatus| !it.pools_without_agents.is_empty();
         self.marked_time().is_some() || self.tenants.iter().any(is_unreported)
     }
 }
 
-/// A tenant that has closed pools or reports.
+/// The recovery status of a tenant that has closed pools, or reports from hosts.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct TenantRecoveryStatus {
     name: Name,
-    /// Without the blocks of hosts.
+    /// The names of the tenant's closed pools, except the child pools that are per-host blocks.
     closed_pools: BTreeSet<String>,
-    /// Those of them that no CNI agent or node CIDR controller recovers.
+    /// The closed pools that no CNI agent or node CIDR controller recovers.
     pools_without_agents: BTreeSet<String>,
-    /// Its hosts are being asked for their addresses after an installation.
+    /// Whether a roll call is running: after an installation, the tenant's hosts are asked which addresses they use.
     roll_call: bool,
     /// The Kubernetes clusters whose Nodes or Services have their addresses in this tenant. Each reports like a host.
     clusters: BTreeSet<String>,
-    /// Those that have not reported: the hosts of the roll call, and the hosts and clusters of the backup's closed pools.
+    /// The hosts and Kubernetes clusters that have not reported yet: the hosts of the roll call, and the hosts and
+    /// clusters that use the backup's closed pools.
     waiting_for: BTreeSet<String>,
     hosts: Vec<HostReport>,
 }
 
 impl TenantRecoveryStatus {
-    /// `host NAME` or `cluster NAME`.
+    /// Formats a reporter's name for output, as `cluster NAME` for a Kubernetes cluster and otherwise as `host NAME`.
     fn reporter(&self, name: &str) -> String {
         let kind = if self.clusters.contains(name) {
             "cluster"
@@ -124,7 +128,8 @@ pub(in crate::commands::cluster) async fn end_recovery(
         output::note(&format!("warning: {doubt}"));
     }
     if status.cluster.active {
-        // No answer opens a pool that waits for its controllers, so no question is asked.
+        // Try the end as a dry run before prompting: if a pool still waits for its controllers, the end fails whatever
+        // the operator answers.
         context.client.with_dry_run().recovery_end().await?;
     }
     if let Some(complete_until) = status.complete_until().filter(|_| status.cluster.active) {
@@ -200,7 +205,7 @@ async fn load_recovery_status(context: &Context) -> Result<RecoveryStatus, CliEr
             let page = |filter| async move { client.pool_list(name, &filter).await };
             let pools = collect(Filter::new(), None, page).await?.0;
             let closed: u64 = pools.iter().map(|pool| u64::from(pool.is_closed())).sum();
-            // The server counts them only after a restore.
+            // Count the closed pools here, because the server counts them only during the recovery after a restore.
             cluster.closed_pools += closed;
             if closed == 0 && state.hosts.is_empty() && !state.has_roll_call() {
                 continue;

@@ -75,7 +75,8 @@ pub fn run() -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err((code, error)) => {
-            // One write, since other threads may still print. If stderr is closed, only the exit code remains.
+            // Print the error in a single write, because other threads may still print. If stderr is closed, only the
+            // exit code reports the failure.
             let line = format!("ipamd: {error:#}\n");
             std::io::stderr().write_all(line.as_bytes()).ok();
             ExitCode::from(code)

@@ -29,7 +29,7 @@ use crate::tls::{Acceptor, Files, Keys, Port, TlsError, host_of};
 
 /// How long the replica may take to stop gracefully.
 const REPLICA_STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum commands that wait for the log; one more is refused as too busy.
+/// Maximum number of commands that wait on this node to be proposed. Further commands are refused as too busy.
 const QUEUED_COMMANDS_MAX: usize = 16_384;
 
 /// Why a node did not start, or ended by itself.
@@ -40,7 +40,7 @@ pub enum ServeError {
         "cannot listen for HTTP on {address}; stop the process that uses that port, or choose another with --listen"
     )]
     Listen {
-        /// The address.
+        /// The address that could not be bound.
         address: SocketAddr,
         /// The OS error.
         source: io::Error,
@@ -50,7 +50,7 @@ pub enum ServeError {
         "cannot listen on {address}; stop the process that uses that port, or choose another with --aggregated-listen"
     )]
     AggregatedListen {
-        /// The address.
+        /// The address that could not be bound.
         address: SocketAddr,
         /// The OS error.
         source: io::Error,
@@ -81,7 +81,7 @@ pub enum ServeError {
 /// Runs a node until a shutdown signal. A second signal stops it at once, which is no worse than a power loss.
 ///
 /// # Errors
-/// [`ServeError`]: it did not start, or something failed beyond repair.
+/// [`ServeError`]: the node did not start, or something failed beyond repair.
 pub async fn serve(settings: Settings, log: &Log) -> Result<(), ServeError> {
     let signals = ShutdownSignals::install_handlers().map_err(ServeError::Signals)?;
     let mut repeated = ShutdownSignals::install_handlers().map_err(ServeError::Signals)?;
@@ -94,7 +94,7 @@ pub async fn serve(settings: Settings, log: &Log) -> Result<(), ServeError> {
     }
 }
 
-/// Runs a node until a signal, then shuts it down gracefully when its turn has come.
+/// Runs a node until a shutdown signal. It then waits for the shutdown lock, and stops the node gracefully.
 async fn serve_until_signal(
     mut signals: ShutdownSignals,
     settings: Settings,
@@ -113,7 +113,8 @@ async fn serve_until_signal(
                 address: settings.listen,
                 source,
             })?;
-    // Before anything records a metric, because values recorded earlier are discarded.
+    // Install the metrics recorder before anything records a metric, because values that are recorded earlier are
+    // discarded.
     metrics::get_or_install_recorder().map_err(ServeError::Metrics)?;
     let env = Arc::new(RealEnv::new());
     let mut certificates = Vec::new();
@@ -194,7 +195,7 @@ async fn serve_until_signal(
         tracing::info!("shutdown requested");
         replica.await_shutdown_lock(settings.stop_wait).await;
         tracing::info!("stopping");
-        // Another node leads before requests are drained, so that none of them fails.
+        // Transfer leadership before the HTTP requests are drained, so that none of those requests fails.
         replica.retire().await;
     };
     let serving = async {
@@ -230,7 +231,8 @@ fn build_replica_options(settings: &Settings, shares: Shares) -> ReplicaOptions 
     let mut store = raft_store::StoreOptions::new(settings.data_dir.clone(), settings.node_id);
     store.wal.cache_size = at_most(store.wal.cache_size, shares.log_cache_bytes);
     store.background.checkpoint_memory_bytes = shares.checkpoint_bytes;
-    // A node reads its last segment whole when it starts, and the tests start hundreds of nodes.
+    // Let tests use small WAL segments. A node reads its whole last segment when it starts, and the tests start
+    // hundreds of nodes.
     if cfg!(debug_assertions) && std::env::var_os("IPAM_SMALL_WAL_SEGMENTS").is_some() {
         store.wal.segment_size = 4 << 20;
     }

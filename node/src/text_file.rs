@@ -7,12 +7,13 @@ use std::path::Path;
 /// Reads a file in UTF-8 or UTF-16, without its byte order mark.
 ///
 /// # Errors
-/// It cannot be read, or is in another encoding.
+/// The file cannot be read, or is in another encoding.
 pub(crate) fn read_text(path: &Path) -> io::Result<String> {
     decode_utf8_or_utf16(fs::read(path)?)
 }
 
-/// Says why a file could not be read. A missing file is called missing.
+/// Formats the error message for a file that could not be read. If the file does not exist, the message says so in
+/// plain words.
 pub(crate) fn describe_read_error(path: &Path, error: &io::Error) -> String {
     let path = path.display();
     match error.kind() {

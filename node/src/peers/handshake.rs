@@ -102,7 +102,7 @@ pub(crate) enum Refusal {
         /// The highest version that the refusing node supports.
         max: u16,
     },
-    /// One node's binary does not support the state version that is active on the other node.
+    /// The binary of one of the two nodes does not support the state version that is active on the other node.
     StateVersion {
         /// The higher of the two nodes' active state versions.
         active: u32,

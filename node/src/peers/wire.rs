@@ -64,7 +64,7 @@ pub(crate) enum Request {
     Member {
         /// The change.
         change: MemberChange,
-        /// Whether it is a dry run.
+        /// Whether the membership change is made, or is only a dry run.
         mode: MemberMode,
         /// The sender's remaining timeout.
         remaining_ms: u32,

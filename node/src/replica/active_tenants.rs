@@ -13,17 +13,18 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use twox_hash::XxHash64;
 
-/// How long a requester counts as active after a request.
+/// How long a tenant or token counts as active after its last request.
 const REQUESTER_ACTIVE_WINDOW: Duration = Duration::from_secs(1);
 /// How long another node's report stays valid.
 const ACTIVITY_REPORT_TTL: Duration = Duration::from_secs(3);
 
-/// No requester is active.
+/// The activity value that means that no tenant or token is active.
 pub(super) const NO_REQUESTER_ACTIVE: u64 = 0;
-/// More than one is active.
+/// The activity value that means that more than one tenant or token is active.
 const SEVERAL_REQUESTERS_ACTIVE: u64 = 1;
 
-/// A tenant or a token: a hash of its name, above those two numbers and the same at every node.
+/// Identifies a tenant or a token by a hash of its name, which is the same on every node. The hash is never
+/// `NO_REQUESTER_ACTIVE` or `SEVERAL_REQUESTERS_ACTIVE`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Requester(u64);
 
@@ -53,7 +54,7 @@ pub(crate) struct ActiveRequesters {
 #[derive(Debug, Default)]
 struct LocalRequesterActivity {
     last_request: Option<(Requester, Instant)>,
-    /// The time of the last request from any other requester.
+    /// The time of the latest request from a requester other than the requester in `last_request`.
     other_requester_at: Option<Instant>,
 }
 
@@ -78,7 +79,8 @@ impl ActiveRequesters {
             .all(|who| [NO_REQUESTER_ACTIVE, requester.0].contains(who))
     }
 
-    /// The requesters that are active on this node.
+    /// Which requesters are active on this node: `NO_REQUESTER_ACTIVE`, `SEVERAL_REQUESTERS_ACTIVE`, or the hash of the
+    /// only active requester.
     pub(super) fn local_activity(&self, now: Instant) -> u64 {
         let here = self.local.lock();
         let is_recent = |at: Instant| now - at <= REQUESTER_ACTIVE_WINDOW;
@@ -89,7 +91,7 @@ impl ActiveRequesters {
         }
     }
 
-    /// Records another node's report.
+    /// Records which requesters are active on another node. `who` is that node's `local_activity`.
     pub(super) fn record_peer_activity(&self, node: u64, who: u64) {
         self.reports.lock().insert(node, (who, Instant::now()));
         self.merge_peer_reports();

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::ReplicaInner;
 use crate::peers::{LocalIdentity, probe_node_identity};
 
-/// How long the change may take. It is tried again in the next round.
+/// The timeout for committing members' new addresses. After a timeout, the next maintenance round tries again.
 const ADDRESS_CHANGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl ReplicaInner {
@@ -58,7 +58,8 @@ impl ReplicaInner {
         }
     }
 
-    /// The member with its new addresses, if it has moved.
+    /// Returns `member` with its new addresses if it does not answer at its stored address, but does at another known
+    /// address. Otherwise returns `None`.
     async fn member_if_moved(&self, id: u64, member: &Member) -> Option<Member> {
         let mut others = self.local.known_node_addresses(id);
         others.retain(|address| *address != member.peer_address);

@@ -12,23 +12,25 @@ use raft_store::env::{Env, write_durably};
 use crate::peers::wire::BackupTimes;
 
 const FILE_NAME: &str = "last-backup";
-/// The file's mark may be this old.
+/// How far the saved time of the continuous backup may differ from the current value before the file is written again.
 const SAVE_INTERVAL_MS: u64 = 30_000;
-/// A time further in the future is from a wrong clock, and would hide a missing backup.
+/// How far a backup's time may be ahead of this node's clock. `merge` discards a later time: it must come from a wrong
+/// clock, and would keep the alert for a missing backup from firing.
 const CLOCK_SKEW_MAX_MS: u64 = 60_000;
 
-/// The latest times that this node knows.
+/// Tracks the times of the latest full and continuous backups that this node knows of.
 #[derive(Debug)]
 pub(crate) struct BackupTracker {
     env: Arc<dyn Env>,
     dir: PathBuf,
     known: Mutex<BackupTimes>,
-    /// Locked while the file is written.
+    /// The backup times that were last written to the file. The lock is held while the file is written.
     saved: Mutex<BackupTimes>,
 }
 
 impl BackupTracker {
-    /// Starts with the saved times. Without them it reports no backup, which raises the alert.
+    /// Loads the backup times from the file in `dir`. If the file is missing or invalid, the tracker reports that there
+    /// was no backup, which raises the alert.
     pub(super) fn load(env: Arc<dyn Env>, dir: PathBuf) -> Self {
         let read = || {
             let mut bytes = [0; 64];
@@ -57,7 +59,7 @@ impl BackupTracker {
         self.env.wall_ms()
     }
 
-    /// The latest times.
+    /// The times of the latest backups that this node knows of.
     pub(crate) fn times(&self) -> BackupTimes {
         self.merge(BackupTimes::default())
     }
@@ -70,7 +72,7 @@ impl BackupTracker {
         });
     }
 
-    /// Records a mark that a backup follower has synced.
+    /// Records that a backup follower has synced a continuous backup that is complete up to `mark_ms`.
     pub(crate) fn record_mark(&self, mark_ms: u64) {
         self.merge(BackupTimes {
             full_ms: 0,
@@ -78,7 +80,7 @@ impl BackupTracker {
         });
     }
 
-    /// Keeps the later of each time, and returns the result.
+    /// Merges `other` into the known backup times, keeping the later of each pair, and returns the result.
     pub(super) fn merge(&self, other: BackupTimes) -> BackupTimes {
         let limit_ms = self.now_ms().saturating_add(CLOCK_SKEW_MAX_MS);
         let latest = |both: [u64; 2]| both.into_iter().filter(|ms| *ms <= limit_ms).max();
@@ -88,7 +90,7 @@ impl BackupTracker {
         *known
     }
 
-    /// Writes the file in the background, if it is out of date.
+    /// Writes the backup times to their file in the background, if the file is out of date.
     pub(super) fn save(self: &Arc<Self>) {
         let times = self.times();
         let is_due = self.saved.try_lock().is_some_and(|saved| {

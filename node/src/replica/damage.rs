@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use raft_store::codec::VoteRecord;
 
-/// The leadership whose log is known to contain the applied state. Its appends need no check.
+/// The Raft vote of the leader whose log is known to contain this node's applied entries. That leader's appends need no
+/// check for divergence.
 #[derive(Debug, Default)]
 pub(super) struct LogVerifiedLeader(pub(super) Mutex<Option<VoteRecord>>);
 
@@ -23,20 +24,20 @@ pub(super) struct StateCheckResult {
 pub(super) enum StateDamage {
     /// A record in memory is corrupt.
     CorruptRecord,
-    /// Most voters have another state after the same entry.
+    /// Most voters have a different state digest than this node after the same log entry.
     DigestMismatch {
-        /// The entry.
+        /// The log index of the entry after which the digests were compared.
         index: u64,
         /// This node's digest.
         ours: u128,
         /// The majority's digest.
         theirs: u128,
     },
-    /// The state is sound, but the leader lacks entries that it contains (`divergence.rs`).
+    /// This node's state is intact, but includes entries that the leader lacks (see `divergence.rs`).
     Diverged {
-        /// The leader.
+        /// The id of the leader that lacks the entries.
         leader: u64,
-        /// The last entry applied here.
+        /// The log index of the last entry that this node applied.
         index: u64,
     },
 }
@@ -67,7 +68,8 @@ impl StateCheckResult {
         self.is_damaged.load(Ordering::Acquire)
     }
 
-    /// The leader that lacks entries of this node, and the last entry applied here.
+    /// If this node has diverged from the leader, returns that leader's id and the index of the last entry that this
+    /// node applied.
     pub(super) fn divergence(&self) -> Option<(u64, u64)> {
         match self.damage()? {
             StateDamage::Diverged { leader, index } => Some((leader, index)),
@@ -75,7 +77,7 @@ impl StateCheckResult {
         }
     }
 
-    /// Why.
+    /// Why this node's state cannot be trusted; `None` if no damage was found.
     pub(super) fn damage(&self) -> Option<StateDamage> {
         *self.damage.lock()
     }

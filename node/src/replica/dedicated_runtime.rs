@@ -19,7 +19,7 @@ pub(super) struct DedicatedRuntime {
 }
 
 impl DedicatedRuntime {
-    /// Starts the thread `name`.
+    /// Starts a single-threaded Tokio runtime on a new thread called `name`.
     ///
     /// # Errors
     /// The system refused a thread or the runtime's descriptors.
@@ -41,7 +41,7 @@ impl DedicatedRuntime {
         })
     }
 
-    /// The runtime.
+    /// The handle with which to spawn tasks on this runtime.
     pub(super) fn handle(&self) -> &Handle {
         &self.handle
     }

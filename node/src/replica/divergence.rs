@@ -14,7 +14,8 @@ use raft_store::codec::{LogIdRecord, VoteRecord};
 use super::ReplicaInner;
 use crate::peers::wire::{AppendReply, AppendRequest, Reply};
 
-/// Whether a log that contains `theirs` cannot also contain `applied`.
+/// Whether the leader's entry `theirs` proves that the leader's log lacks `applied`, the last entry that this node
+/// applied.
 fn conflicts_with_applied_log(theirs: LogIdRecord, applied: LogIdRecord) -> bool {
     let is_newer = (theirs.term, theirs.node) > (applied.term, applied.node);
     (theirs.index < applied.index && is_newer)

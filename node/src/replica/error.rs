@@ -19,17 +19,17 @@ pub enum ProposeError {
     /// The command is larger than an entry may be. It was not proposed.
     #[error("the command is {size} bytes encoded, at most {limit} are allowed")]
     TooLarge {
-        /// Its size in bytes, encoded.
+        /// The command's encoded size in bytes.
         size: u64,
-        /// The most that is allowed.
+        /// The largest size that is allowed.
         limit: u64,
     },
-    /// It needs a state version that is not active. It was not proposed.
+    /// The command needs a state version that is not active. It was not proposed.
     #[error("this needs state version {needed}, but version {active} is active")]
     NotActive {
-        /// The version that has it.
+        /// The state version that the command needs.
         needed: u32,
-        /// The active one.
+        /// The state version that is active.
         active: u32,
     },
     /// This node is stopping and takes no more commands. The command was not proposed.
@@ -40,16 +40,16 @@ pub enum ProposeError {
 /// Why the newest state version was not activated.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum UpgradeError {
-    /// Some members run a binary that does not support it.
+    /// Some members run a binary that does not support the newest state version.
     #[error(
         "{} no state version newer than {known}; install the new binary on {} first",
         format_nodes_know_phrase(nodes),
         pronoun_for_nodes(nodes)
     )]
     NotKnown {
-        /// Those members.
+        /// The ids of the members that do not support the newest state version.
         nodes: Vec<u64>,
-        /// The newest version that one of them knows.
+        /// The newest state version that one of the outdated members supports.
         known: u32,
     },
     /// Some members did not report their supported version.
@@ -59,7 +59,7 @@ pub enum UpgradeError {
         them = pronoun_for_nodes(nodes)
     )]
     NotReachable {
-        /// Those members.
+        /// The ids of the members that did not answer.
         nodes: Vec<u64>,
     },
     /// No leader with a quorum was found in time. Nothing was activated.
@@ -99,18 +99,18 @@ pub enum ReadError {
     /// A linearizable read found no leader with a quorum behind it before the deadline.
     #[error("no leader within the deadline")]
     NoLeader,
-    /// The state here is older than the caller allows.
+    /// This node's state is older than the caller allows.
     #[error("this node's state is older than the request allows")]
     Stale {
-        /// How old it is at most; `None` when nothing is known.
+        /// An upper bound on the age of this node's state; `None` if the age is unknown.
         staleness_ms: Option<u64>,
     },
-    /// The state here did not reach the revision that the caller has seen before the deadline.
+    /// The deadline passed before this node's state reached the minimum revision that the caller asked for.
     #[error("this node has not reached the requested revision")]
     MinRevisionNotReached {
         /// The revision asked for.
         wanted: u64,
-        /// The revision that is here.
+        /// The revision that this node has reached.
         reached: u64,
     },
     /// This node is stopping.
@@ -127,32 +127,32 @@ pub enum MemberError {
     /// The change was proposed but not confirmed.
     #[error("the outcome is unknown: the change may still be applied")]
     OutcomeUnknown,
-    /// No member has that id.
+    /// No member has the requested id.
     #[error("no member has the id {id}")]
     Unknown {
-        /// The id.
+        /// The id that no member has.
         id: u64,
     },
-    /// The id is a member's already, with another directory or address.
+    /// A member with another data directory or address already has this id.
     #[error("{id} is a member already, with another data directory or address; remove it first")]
     AlreadyMember {
-        /// The id.
+        /// The id that is already taken.
         id: u64,
     },
-    /// The new member did not answer at its address, or answered something else.
+    /// The node to be added or rebuilt did not answer at its address, or did not answer as expected.
     #[error("the node at {address} cannot be added: {reason}")]
     NotReachable {
-        /// Its peer address.
+        /// The peer address of the node that did not answer as expected.
         address: String,
-        /// What went wrong, as a clause.
+        /// What went wrong in contacting the node, as a clause.
         reason: String,
     },
-    /// The learner has not got most of the log yet.
+    /// The learner lacks too many log entries to become a voter.
     #[error("the member {id} is {lag} entries behind; wait until it has caught up")]
     NotCaughtUp {
-        /// The id.
+        /// The learner's id.
         id: u64,
-        /// How many entries it lacks.
+        /// How many log entries the learner lacks.
         lag: u64,
     },
     /// The change would leave no quorum that can answer.
@@ -161,12 +161,12 @@ pub enum MemberError {
         /// Which members could not answer, as a clause.
         reason: String,
     },
-    /// It has not taken the leadership over.
+    /// The node that was asked to become leader has not taken over.
     #[error("node {id} cannot become the leader: {reason}")]
     CannotLead {
-        /// Its id.
+        /// The id of the node that was asked to become leader.
         id: u64,
-        /// Why, as a clause.
+        /// Why the node cannot become leader, as a clause.
         reason: String,
     },
     /// Another change of the membership is in progress.
@@ -186,7 +186,7 @@ pub enum StartError {
     /// The address for peers cannot be bound.
     #[error("cannot listen for peers on {address}")]
     Listen {
-        /// The address.
+        /// The peer address that could not be bound.
         address: String,
         /// The OS error.
         #[source]
@@ -195,14 +195,14 @@ pub enum StartError {
     /// The options contradict each other.
     #[error("{0}")]
     Options(String),
-    /// A backup was restored into a directory that no cluster begins with.
+    /// A backup was restored into this node's data directory, but another node forms the cluster.
     #[error(
         "the data directory has a restored backup, but node {first} forms the cluster, not node {node}; restore it into the directory of node {first}, and empty this one"
     )]
     RestoredElsewhere {
-        /// This node.
+        /// This node's id.
         node: u64,
-        /// The one that forms the cluster.
+        /// The id of the node that forms the cluster: the lowest among the initial members.
         first: u64,
     },
     /// The thread for Raft could not be started.

@@ -11,14 +11,15 @@ use tokio::time::{Instant, sleep};
 
 use super::read_index_batch::{ReadIndexBatcher, ReadIndexResult};
 
-/// A node is ready while what it has applied was confirmed by a leader within this time: then there
-/// is a leader with a quorum, and this node keeps up with it.
+/// The greatest staleness at which a node is still ready. If a leader confirmed the node's applied state within this
+/// time, there is a leader with a quorum, and the node keeps up with it.
 pub(super) const READY_STALENESS_MAX: Duration = Duration::from_secs(3);
 /// The interval between read index requests while there are reads.
 const READ_INDEX_INTERVAL: Duration = Duration::from_millis(100);
-/// The interval without reads, so that this node knows whether it keeps up.
+/// The interval between read index requests while there are no reads. The node keeps asking, so that it knows whether
+/// it keeps up with the leader.
 const READ_INDEX_IDLE_INTERVAL: Duration = Duration::from_secs(1);
-/// The timeout of one request.
+/// The timeout of one read index request.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum read indexes that wait to be applied.
 const PENDING_READ_INDEXES_MAX: usize = 64;
@@ -44,12 +45,12 @@ struct ReadIndexProgress {
 }
 
 impl ReadIndexProgress {
-    /// Records a read index; the log is applied up to `applied`.
+    /// Records a read index that the leader returned. `applied` is the last log index that this node has applied.
     fn record_read_index(&mut self, point: ReadIndexResult, applied: Option<u64>) {
-        // There may be no reads for a long time, so drop the points that have been applied meanwhile.
+        // Drop the read indexes that have been applied meanwhile. There may be no read to do so for a long time.
         self.record_applied(applied);
-        // Keep the older points when full. A node that lags steadily learns its staleness from them, and never would if newer ones
-        // replaced them.
+        // If the queue is full, drop the new read index and keep the older ones. A node that lags steadily learns its
+        // staleness when it applies the older ones, and never would if newer ones kept replacing them.
         if self.unapplied.len() < PENDING_READ_INDEXES_MAX {
             self.unapplied.push_back(point);
         }
@@ -67,13 +68,14 @@ impl ReadIndexProgress {
 }
 
 impl FreshnessTracker {
-    /// An upper bound on the age of the state. Also triggers a refresh.
+    /// Returns an upper bound on the age of this node's state, or `None` if the age is unknown. Also asks the
+    /// background task to fetch a new read index.
     pub(super) fn staleness_and_request_refresh(&self, applied: &AppliedState) -> Option<Duration> {
         self.shared.refresh_requested.store(true, Ordering::Relaxed);
         self.staleness_bound(applied)
     }
 
-    /// How old the state may be at most.
+    /// An upper bound on the age of this node's state; `None` if the node has not applied any read index yet.
     pub(super) fn staleness_bound(&self, applied: &AppliedState) -> Option<Duration> {
         let index = applied.at().index;
         let mut known = self.shared.progress.lock();
@@ -81,13 +83,14 @@ impl FreshnessTracker {
         known.fresh_at.map(|at| at.elapsed())
     }
 
-    /// Records that a read index requested at that time is applied.
+    /// Records that this node has applied a read index that it requested at `sent_at`.
     pub(super) fn record_fresh_as_of(&self, sent_at: Instant) {
         let mut known = self.shared.progress.lock();
         known.fresh_at = known.fresh_at.max(Some(sent_at));
     }
 
-    /// Asks the leader while reads come, and once a second otherwise. Runs until it is cancelled.
+    /// Keeps asking the leader for read indexes: every `READ_INDEX_INTERVAL` while there are reads, and once a second
+    /// otherwise. Runs until it is cancelled.
     pub(super) async fn run(self, read_index: ReadIndexBatcher, applied: Arc<AppliedState>) {
         let mut asked_at: Option<Instant> = None;
         loop {

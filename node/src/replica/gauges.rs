@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 use super::freshness::READY_STALENESS_MAX;
 use crate::consensus::RaftStatus;
 
-/// The gauges, and the peers that have one.
+/// Sets the Raft gauges, and remembers which peers have a lag gauge, so that it can reset the gauges of former peers.
 #[derive(Debug, Default)]
 pub(super) struct RaftGauges {
     peers: BTreeSet<u64>,
 }
 
 impl RaftGauges {
-    /// Sets all of them. `skew_seconds`: how far this node's wall clock is from the majority's.
+    /// Sets all Raft gauges. `skew_seconds` is how far this node's wall clock is ahead of the majority's.
     pub(super) fn set(
         &mut self,
         status: &RaftStatus,
@@ -22,7 +22,8 @@ impl RaftGauges {
     ) {
         let last = status.last_log_index.unwrap_or(0);
         metrics::gauge!("ipam_raft_term").set(to_gauge_value(status.leadership.term));
-        // openraft keeps a node as leader after it has lost its followers.
+        // Count this node as leader only if a quorum has confirmed it recently, because openraft keeps a node as leader
+        // after it has lost its followers.
         let leads = status.leads_quorum(READY_STALENESS_MAX);
         metrics::gauge!("ipam_raft_is_leader").set(if leads { 1.0 } else { 0.0 });
         metrics::gauge!("ipam_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);

@@ -81,7 +81,8 @@ impl ReplicaInner {
         }
         health.not_ready.extend(self.state_damage_message());
         if let Some(hold) = &*self.store.lock() {
-            // Equal disks fill up together. If that made nodes unready, none would get traffic although all can still serve.
+            // Report disk problems only as warnings. Disks of equal size fill up together, so if that made nodes
+            // unready, no node would get traffic although all can still serve.
             health.warnings.extend(hold.control.warnings());
         }
         health.warnings.extend(self.state_time_warning());
@@ -129,7 +130,8 @@ impl ReplicaInner {
         if info.protocol_max >= BINARY_VERSION_PROTOCOL_MIN {
             return Some(self.local.member_version_and_address(id)?.version);
         }
-        // These releases do not report their version, but each knows another state version.
+        // Releases 0.1.0 and 0.2.0 do not report their version, so infer it from the newest state version that the
+        // member supports.
         match info.state_known {
             1 => Some("0.1.0".to_owned()),
             3 => Some("0.2.0".to_owned()),
@@ -137,12 +139,14 @@ impl ReplicaInner {
         }
     }
 
-    /// Why there is no connection to a member that is reachable, and what to do.
+    /// Why there is no connection to a reachable member, with advice for the operator. `None` if the member is
+    /// connected or not reachable at all.
     fn connection_error(&self, id: u64) -> Option<String> {
         let error = self.peers.refusal_reason(id)?;
         Some(
             if has_lost_its_data(&error) && self.has_majority_lost_data() {
-                // The usual advice, `cluster replace`, needs a leader.
+                // Leave out the usual advice to run `cluster replace`, because that needs a leader, and the majority
+                // has lost its data.
                 format!(
                     "node {id} has a different data directory from the one registered for that member"
                 )

@@ -20,20 +20,21 @@ use crate::peers::wire::{BackupTimes, Reply, Request};
 
 /// The first peer protocol version in which nodes exchange their binary version and address.
 pub(super) const BINARY_VERSION_PROTOCOL_MIN: u16 = 3;
-/// The first one in which they exchange the times of backups.
+/// The first peer protocol version in which nodes exchange the times of backups.
 const BACKUP_TIMES_PROTOCOL_MIN: u16 = 5;
-/// Interval of the rounds.
+/// The pause between two rounds of maintenance.
 const MAINTENANCE_ROUND_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval until the majority's wall time is known. Anything written before then has no usable timestamp.
+/// The shorter pause between maintenance rounds until the majority's wall time is known. Anything written before then
+/// has no usable timestamp.
 const STARTUP_MAINTENANCE_INTERVAL: Duration = Duration::from_millis(20);
-/// How long a peer may take to report.
+/// The timeout for exchanging status reports with a peer.
 const PEER_REPORT_TIMEOUT: Duration = Duration::from_millis(900);
-/// A wall clock further than this from the majority's is warned about.
+/// The node logs a warning if its wall clock differs from the majority's by more than this.
 const CLOCK_SKEW_WARN_SECONDS: f64 = 10.0;
-/// A member that responded within this time holds back the log purge.
+/// How recently a member must have responded for the log purge to keep the entries that the member still needs.
 const RESPONSIVE_MEMBER_WINDOW: Duration = Duration::from_secs(3);
 
-/// Runs the rounds until the replica is gone.
+/// Runs rounds of maintenance until the replica is dropped.
 pub(super) async fn run_maintenance(replica: Weak<ReplicaInner>) {
     let mut apart = false;
     let mut silent = BTreeSet::new();
@@ -72,7 +73,7 @@ impl ReplicaInner {
     /// Exchanges status reports with every other member.
     async fn exchange_reports(&self) {
         if self.resign_requested.is_cancelled() {
-            // That node's next report comes after its restart.
+            // A stopping node sends no reports, because its peers take its next report as a sign that it has restarted.
             return;
         }
         let status = self.consensus.status();
@@ -104,7 +105,7 @@ impl ReplicaInner {
                     .is_some_and(|info| info.protocol_max >= BINARY_VERSION_PROTOCOL_MIN)
                 {
                     let introduction = Request::Introduce(self.local.version_and_address());
-                    // If it is lost, the next round repeats it.
+                    // Ignore a failure, because the next round sends the version and address again.
                     drop(link.send_oneway(&introduction, Instant::now() + PEER_REPORT_TIMEOUT));
                 }
                 let backups = self.backups.times();
@@ -116,7 +117,7 @@ impl ReplicaInner {
                 }
                 if is_reported {
                     let activity = Request::ActiveTenants { tenants, tokens };
-                    // If it is lost, it is sent again in a second.
+                    // Ignore a failure, because the next round reports the activity again in a second.
                     drop(
                         link.call(&activity, Instant::now() + PEER_REPORT_TIMEOUT)
                             .await,
@@ -137,8 +138,9 @@ impl ReplicaInner {
             .voter_ids()
             .into_iter()
             .collect();
-        // Once a wrong time can be corrected, the first majority after a start counts at once. Waiting for a second reading
-        // would date the first events after a long outage before that outage.
+        // If the active state version can correct a wrong time, pass 0, so that the first majority reading after a
+        // start is accepted at once. After a long outage, waiting for a second reading would date the first events
+        // before that outage.
         let is_correctable = self.applied.version() >= Command::TimeCorrect.since();
         let state_wall_ms = self.applied.read(|state| state.clock().wall_ms());
         self.clock
@@ -183,7 +185,8 @@ impl ReplicaInner {
         }
     }
 
-    /// The end of the shortest log among the responsive members. Unresponsive ones do not hold back the purge.
+    /// The last matched log index of the responsive member that is furthest behind. Unresponsive members are ignored,
+    /// so that they do not hold back the log purge.
     fn lowest_responsive_match_index(&self) -> Option<u64> {
         let is_there = |id: u64| {
             let heard = self.peers.last_contact(id);
@@ -216,8 +219,9 @@ impl ReplicaInner {
     }
 }
 
-/// How far to purge: not beyond what a follower has, or will have after the snapshot in transfer, or its log would end before the
-/// leader's begins. A follower too far behind gets a snapshot.
+/// The index up to which the log may be purged: `due`, but not beyond `needed_after`, where the slowest follower's log
+/// ends or will end after its snapshot. If the log is `too_long`, it is purged up to `due` anyway, and that follower
+/// gets a snapshot.
 fn safe_purge_index(due: u64, needed_after: Option<u64>, too_long: bool) -> u64 {
     needed_after
         .filter(|_| !too_long)

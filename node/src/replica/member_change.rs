@@ -14,7 +14,7 @@ use crate::consensus::route::LeaderRoute;
 use crate::members::{MembershipChanger, MembershipLockGuard, change_membership_on_leader};
 use crate::peers::wire::{MemberChange, MemberMode, MemberReply, Reply, Request};
 
-/// Pause before a change that was surely not made is tried again.
+/// The pause before a membership change is sent again, unless the leader changes sooner.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 impl ReplicaInner {
@@ -85,7 +85,8 @@ impl ReplicaInner {
         deadline: Instant,
     ) -> Result<Option<MembershipRecord>, MemberError> {
         let again = self.pin_removal_to_instance(&change);
-        // After an attempt with an unknown outcome, a refusal of the retry says nothing about that attempt.
+        // Remember whether any attempt had an unknown outcome. A refusal of a later attempt then does not prove that
+        // the change was not made.
         let mut in_doubt = false;
         loop {
             let answer = if self.stop.is_cancelled() {
@@ -111,15 +112,17 @@ impl ReplicaInner {
                     Ok(None)
                 }
                 Err(_) if in_doubt => Err(MemberError::OutcomeUnknown),
-                // A dry run changes nothing, so its outcome is never in doubt.
+                // Only a dry run gets here. It changes nothing, so report a missing leader instead of an unknown
+                // outcome.
                 Err(MemberError::OutcomeUnknown) => Err(MemberError::NoLeader),
                 answer => answer,
             };
         }
     }
 
-    /// The request for a retry after an unknown outcome. A removal then names the data directory too, to spare a new member with
-    /// the same id; `None` if this node does not know the member yet.
+    /// Returns the change to send again after an unknown outcome. A removal also gets the member's instance ID, so that
+    /// the retry cannot remove a new member with the same id. Returns `None` if this node does not know the member to
+    /// be removed.
     pub(super) fn pin_removal_to_instance(&self, change: &MemberChange) -> Option<MemberChange> {
         let MemberChange::Remove { id, instance: None } = *change else {
             return Some(change.clone());
@@ -157,7 +160,8 @@ impl ReplicaInner {
         }
     }
 
-    /// Makes a change on this node, if it leads, or tries it out. Dropping the future does not stop the change.
+    /// Makes a membership change, or a dry run of it, if this node is the leader. Dropping the future does not stop the
+    /// change.
     pub(super) async fn member_change_as_leader(
         self: &Arc<Self>,
         change: MemberChange,
@@ -169,7 +173,8 @@ impl ReplicaInner {
         }
         let inner = Arc::clone(self);
         let change = async move { inner.member_change_under_lock(change, mode, deadline).await };
-        // A stopping node transfers leadership at once; the next leader completes the change.
+        // Cancel the change if this node begins to stop, so that it can transfer leadership at once. The next leader
+        // completes the change.
         let task = self
             .resign_requested
             .clone()
@@ -204,8 +209,8 @@ impl ReplicaInner {
         change_membership_on_leader(self.membership_changer(), &turn, change, mode, deadline).await
     }
 
-    /// A leader that is being removed first transfers leadership, if the others have a quorum without it. The next leader removes
-    /// it.
+    /// Transfers leadership away from this node, which is being removed, if the other voters have a quorum without it.
+    /// Replies `NotLeader` on success, so that the removal is retried on the next leader.
     async fn step_down_for_removal(&self, turn: &MembershipLockGuard<'_>) -> MemberReply {
         if let Err(reason) = self
             .membership_changer()

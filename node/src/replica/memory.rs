@@ -27,19 +27,21 @@ use crate::memory::{Limit, resident_bytes};
 
 /// The interval between checks of the state's size.
 const STATE_SIZE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// The interval between measurements of the process.
+/// The interval between measurements of the process's memory use.
 const MEMORY_MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a budget may take to reach the log before it is sent again.
 const MEMORY_BUDGET_PROPOSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// With less than this left below its limit, the process stops keeping freed memory.
+/// When the process comes this close to its memory limit, it makes the memory allocator stop keeping freed memory.
 const LOW_MEMORY_HEADROOM_BYTES: u64 = 128 << 20;
-/// While memory is tight, answers of this size are made one at a time.
+/// The size from which a command's result counts as large. While memory is tight, commands with large results run one
+/// at a time.
 const LARGE_ANSWER_BYTES: u64 = 2 << 20;
-/// A shorter command names too few claims to have such an answer.
+/// The smallest encoded command that is checked for a large result. A shorter command names too few claims to reach
+/// `LARGE_ANSWER_BYTES`.
 const LARGE_ANSWER_COMMAND_BYTES_MIN: usize = 512;
-/// How long such a command waits for its turn.
+/// How long a command with a large result waits for the previous such command, before it is refused as too busy.
 const LARGE_ANSWER_WAIT_MAX: Duration = Duration::from_secs(1);
-/// The first state version with budgets.
+/// The first state version that stores the nodes' memory budgets.
 const MEMORY_BUDGET_STATE_VERSION: u32 = 4;
 
 impl Replica {
@@ -52,7 +54,7 @@ impl Replica {
         loop {
             if Instant::now() >= measure_at {
                 measure_at = Instant::now() + MEMORY_MEASURE_INTERVAL;
-                // A container can be resized while it runs.
+                // Read the memory limit again each time, because a container can be resized while it runs.
                 let limit = Limit::find(flag_bytes);
                 let used = inner.applied.read(allocator::State::memory_use);
                 process.record_measurement(limit, resident_bytes_after_trim(limit), used);
@@ -61,7 +63,7 @@ impl Replica {
             report.publish(&inner.memory);
             report.log_warning_changes(&mut warned);
             if let Some(command) = inner.memory_budget_command(&report, &budgets) {
-                // The next check retries.
+                // Ignore a failure, because the next check proposes the command again.
                 drop(
                     self.propose(Envelope::of_node(command), MEMORY_BUDGET_PROPOSE_TIMEOUT)
                         .await,
@@ -73,7 +75,8 @@ impl Replica {
 }
 
 impl ReplicaInner {
-    /// The refusal of a command that would grow the state, from a node that is full before the cluster has an alarm.
+    /// Returns a refusal if this node's memory is full and the command would grow the state. This local check applies
+    /// only while the active state version has no cluster-wide memory alarm.
     pub(super) fn reject_if_memory_full(&self, envelope: &Envelope) -> Option<Proposed> {
         let is_full = self.memory.refuses_locally.load(Ordering::Relaxed);
         if !is_full || self.applied.version() >= MEMORY_BUDGET_STATE_VERSION {
@@ -110,8 +113,8 @@ impl ReplicaInner {
             >= LARGE_ANSWER_BYTES
     }
 
-    /// The turn of a command with a large answer. The leader makes the answers for all nodes, so each node's own bound on
-    /// requests is not enough.
+    /// If `is_large`, waits for the lock that lets only one command with a large result run at a time. The leader
+    /// builds the results for all nodes' commands, so each node's own limit on requests does not bound their memory.
     pub(super) async fn lock_for_large_answer(
         &self,
         is_large: bool,
@@ -151,7 +154,9 @@ impl ReplicaInner {
         })
     }
 
-    /// A voter keeps its own budget up to date. The leader removes those of former voters; that of a voter that is down stays.
+    /// Returns the command, if any, that this node should propose to maintain the memory budgets. A voter updates its
+    /// own budget. The leader also removes the budgets of former voters, but not the budget of a voter that is only
+    /// down.
     fn memory_budget_command(
         &self,
         report: &MemoryReport,
@@ -175,13 +180,15 @@ impl ReplicaInner {
         if let Some(node) = nodes.find(|node| !status.members.is_voter(*node)) {
             return Some(Command::MemoryBudget { node, bytes: None });
         }
-        // Each entry drops some events, and an idle cluster has few entries.
+        // While the history exceeds its budget, propose a `Tick`. Each log entry trims only some events, and an idle
+        // cluster would otherwise have too few entries.
         let history_max = report.budget.history_bytes_max(report.used);
         (report.used.history_bytes > history_max).then_some(Command::Tick)
     }
 }
 
-/// Freed memory that the allocator keeps is no reason to warn.
+/// Measures the process's resident memory. Near the limit, it first returns freed memory to the kernel, so that memory
+/// which the allocator merely keeps causes no warning.
 fn resident_bytes_after_trim(limit: Limit) -> u64 {
     static LOW_MEMORY_MODE_ONCE: Once = Once::new();
     let bytes = resident_bytes().unwrap_or(0);

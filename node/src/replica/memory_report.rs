@@ -9,20 +9,21 @@ use tokio::sync::Mutex as AsyncMutex;
 use crate::memory::{ByteSize, Limit, Shares};
 use crate::metrics;
 
-/// From this share of a limit on, the node warns.
+/// The percentage of a memory limit from which the node warns.
 pub(super) const MEMORY_WARN_PERCENT: u64 = 80;
 /// The node lowers its budget when the process has used this share of its limit.
 const LOWER_BUDGET_AT_PERCENT: u64 = 90;
-/// That must hold for this many measurements in a row.
+/// How many measurements in a row must reach `LOWER_BUDGET_AT_PERCENT` before the node lowers its budget.
 const LOWER_BUDGET_AFTER_READINGS: u32 = 2;
 
-/// The result of the last check. It stays empty for a replica whose memory is not watched.
+/// The result of this node's last memory check. It stays empty unless `Replica::watch_memory` runs.
 #[derive(Debug, Default)]
 pub(super) struct LastMemoryCheck {
     pub(super) report: Mutex<Option<MemoryReport>>,
-    /// The cluster has no alarm yet, and this node is full.
+    /// Whether this node refuses growth by itself, because its memory is full and the active state version has no
+    /// cluster-wide memory alarm.
     pub(super) refuses_locally: AtomicBool,
-    /// Held while a command with a large answer is in the log.
+    /// The lock that a command with a large result holds from its proposal until it completes.
     pub(super) large_answer: AsyncMutex<()>,
 }
 
@@ -38,10 +39,10 @@ impl LastMemoryCheck {
 pub(super) struct MemoryReport {
     pub(super) process: ProcessMemory,
     pub(super) used: MemoryUse,
-    /// The cluster's, or this node's before [`MEMORY_BUDGET_STATE_VERSION`].
+    /// The cluster's memory budget, or this node's own budget before [`MEMORY_BUDGET_STATE_VERSION`].
     pub(super) budget: MemoryBudget,
     pub(super) is_replicated: bool,
-    /// The configured bound on history.
+    /// The configured maximum size of the event history.
     pub(super) history_bytes_max: u64,
 }
 
@@ -49,9 +50,10 @@ pub(super) struct MemoryReport {
 pub(super) struct ProcessMemory {
     pub(super) limit: Limit,
     pub(super) resident_bytes: u64,
-    /// Measurements in a row above [`LOWER_BUDGET_AT_PERCENT`].
+    /// How many measurements in a row have reached [`LOWER_BUDGET_AT_PERCENT`].
     high_readings: u32,
-    /// The lowered budget.
+    /// The lowered budget for the state, set when the process nears its memory limit; `None` if the normal budget
+    /// applies.
     frozen_bytes: Option<u64>,
 }
 
@@ -108,8 +110,9 @@ impl MemoryReport {
     /// The bytes that count towards the alarm, and their limit.
     pub(super) fn used_and_limit_bytes(&self) -> (u64, u64) {
         let objects = (self.used.objects_bytes, self.budget.objects_bytes_max());
-        // History that cannot be trimmed may take half of the memory reserved for a snapshot: an upgrade must not make
-        // a cluster refuse writes that it accepted before.
+        // Before the state version with budgets, history cannot be trimmed, so let the whole state grow to 1.5 times
+        // the budget. That takes half of the memory reserved for a snapshot, but an upgrade must not make a cluster
+        // refuse writes that it accepted before.
         let total = (self.used.total_bytes(), self.budget.bytes / 2 * 3);
         let is_fuller = u128::from(total.0) * u128::from(objects.1)
             > u128::from(objects.0) * u128::from(total.1);
@@ -125,7 +128,8 @@ impl MemoryReport {
         used_bytes >= limit_bytes
     }
 
-    /// The budget, and not the setting, bounds history, and history is at that bound.
+    /// Whether the memory budget limits the history to less than its configured size, and the history has nearly
+    /// reached that lower limit.
     fn is_history_trimmed(&self) -> bool {
         let bytes_max = self.budget.history_bytes_max(self.used);
         self.is_replicated

@@ -120,7 +120,7 @@ struct ReplicaInner {
     append_queue: tokio::sync::Mutex<()>,
     formation_state: watch::Receiver<FormationState>,
     started: Instant,
-    /// Ends all of the replica.
+    /// Cancelling this token ends all of the replica's tasks.
     stop: CancellationToken,
     /// Cancelled when this node is about to stop and must give up leadership. Also cancelled with `stop`.
     resign_requested: CancellationToken,
@@ -151,8 +151,8 @@ impl fmt::Debug for ReplicaInner {
 }
 
 impl Replica {
-    /// Waits until the node fails by itself: its storage, or Raft. The process then ends with
-    /// code 1. Never ends on a node that was stopped.
+    /// Waits until this node's storage, Raft or an essential task fails, and returns the failure. The process then
+    /// exits with code 1. Never returns on a node that was asked to stop.
     pub async fn fatal(&self) -> FatalError {
         let mut failure = self.inner.failure.clone();
         let mut crashed = self.inner.crashed.clone();
@@ -180,11 +180,11 @@ impl Replica {
         }
     }
 
-    /// Proposes a command, on whichever node this is, and waits for its answer. It returns when
-    /// this node has applied the command, too, or 50 ms later.
+    /// Proposes a command, through the leader if necessary, and waits for its result. A follower also waits up to 50 ms
+    /// until it has applied the command itself.
     ///
     /// # Errors
-    /// Only after [`ProposeError::OutcomeUnknown`] may the command still happen.
+    /// Only after [`ProposeError::OutcomeUnknown`] may the command still be applied.
     pub async fn propose(
         &self,
         envelope: Envelope,
@@ -212,7 +212,7 @@ impl Replica {
     /// Waits until the local state is fresh enough. Then read it with [`Replica::applied`].
     ///
     /// # Errors
-    /// It was not within the deadline.
+    /// The state did not become fresh enough within the deadline.
     pub async fn read_ready(
         &self,
         consistency: Consistency,
@@ -253,7 +253,7 @@ impl Replica {
         }
     }
 
-    /// Whether this node works.
+    /// This node's liveness, readiness and warnings.
     pub fn health(&self) -> Health {
         self.inner.health()
     }
@@ -274,10 +274,10 @@ impl Replica {
             .await
     }
 
-    /// The cluster with the members that a change would result in; nothing changes.
+    /// Returns the cluster's status with the members that `change` would result in. Changes nothing.
     ///
     /// # Errors
-    /// Those that the change itself would have.
+    /// The same errors as the real change would have.
     pub async fn member_dry_run(
         &self,
         change: MemberChange,
@@ -315,11 +315,11 @@ impl Replica {
             .await
     }
 
-    /// Transfers leadership to a voter. Returns once this node follows it.
+    /// Transfers leadership to the voter `node`. Returns once this node sees that voter as the leader.
     ///
     /// # Errors
-    /// It is no voter, or has not taken over. Another node may lead for a moment after
-    /// [`MemberError::OutcomeUnknown`].
+    /// `node` is not a voter, or has not taken over. After [`MemberError::OutcomeUnknown`], another node may lead for a
+    /// moment.
     pub async fn lead(
         &self,
         node: u64,
@@ -341,7 +341,8 @@ impl Replica {
         self.inner.check.is_damaged()
     }
 
-    /// Waits, for at most that long, until this node can stop without breaking the quorum. It keeps serving meanwhile.
+    /// Waits, for at most `longest`, until this node can stop without breaking the quorum. The node keeps serving
+    /// meanwhile.
     pub async fn await_shutdown_lock(&self, longest: Duration) {
         self.inner.await_shutdown_lock(longest).await;
     }

@@ -22,7 +22,8 @@ impl StoreObserver for StoreMetricsObserver {
     }
 
     fn state_lock_timed(&self, what: LockUse, took: Duration) {
-        // Only literals make a static key, which is not allocated and hashed for each entry.
+        // Repeat the macro for each label, because only literal labels give a static metric key. A dynamic key would be
+        // allocated and hashed for each log entry.
         let histogram = match what {
             LockUse::ReadHeld => {
                 metrics::histogram!("ipam_state_lock_seconds", "use" => "read_held")

@@ -10,20 +10,20 @@ use crate::consensus::Timers;
 pub struct ReplicaOptions {
     /// This node's id, above 0.
     pub node_id: u64,
-    /// The data directory and how it is kept.
+    /// The data directory, and the settings of the store in it.
     pub store: raft_store::StoreOptions,
-    /// Where peers connect to.
+    /// Where this node listens for connections from peers.
     pub peer_listen: PeerListen,
-    /// Where the other members are: id to `HOST:PORT`, this node included. Read at formation, and
-    /// by a node that waits to be added. A node that names only itself forms a cluster of one.
+    /// The initial members' peer addresses (`HOST:PORT`) by node id, including this node. They are used to form the
+    /// cluster, and by a node that waits to be added. A node that lists only itself forms a cluster of one.
     pub cluster: BTreeMap<u64, String>,
     /// The URL under which clients reach this node, as other nodes show it.
     pub http_url: String,
-    /// Heartbeats and elections.
+    /// Raft's heartbeat interval and election timeouts.
     pub timers: Timers,
-    /// Maximum commands that wait for the log on this node; one more is refused as too busy.
+    /// Maximum number of commands that wait on this node to be proposed. Further commands are refused as too busy.
     pub queue_commands_max: usize,
-    /// Where Raft and the peers run.
+    /// The runtime on which Raft and the peer connections run.
     pub placement: Placement,
     /// Whether a leader resends entries that a follower acknowledged and then lost, as after a rollback of its disk. Otherwise
     /// that loss fails a debug assertion of openraft, on which the simulation relies.
@@ -32,7 +32,7 @@ pub struct ReplicaOptions {
     pub state_check_interval: Option<Duration>,
 }
 
-/// Where peers connect to.
+/// Where a replica listens for connections from peers.
 #[derive(Debug)]
 pub enum PeerListen {
     /// Bind this `HOST:PORT`.
@@ -44,8 +44,9 @@ pub enum PeerListen {
 /// Where Raft, replication and the peers run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Placement {
-    /// On a runtime and a thread of their own, so that HTTP load cannot delay heartbeats.
+    /// Raft and the peer connections get their own runtime and thread, so that HTTP load cannot delay heartbeats.
     OwnThread,
-    /// On the caller's runtime: the simulation has one for everything.
+    /// Raft and the peer connections run on the caller's runtime. The simulation uses this, because it has one runtime
+    /// for everything.
     Caller,
 }

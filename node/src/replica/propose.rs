@@ -17,7 +17,7 @@ use crate::consensus::route::LeaderRoute;
 use crate::peers::PeerLink;
 use crate::peers::wire::{DryRunRequest, NotProposed, Reply, Request};
 
-/// Pause before a command that was surely not proposed is tried again.
+/// The pause before retrying a command that was certainly not proposed.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 impl ReplicaInner {
@@ -97,7 +97,8 @@ impl ReplicaInner {
         deadline: Instant,
     ) -> Result<EncodedCommand, ProposeError> {
         match self.encode_for_active_version(envelope) {
-            // This node may lag, as after a restart, and clients take the refusal as final.
+            // Catch up with the leader before refusing the command for its state version. This node may lag, as after a
+            // restart, and clients treat the refusal as final.
             Err(ProposeError::NotActive { .. }) => {
                 let caught_up = self.await_read_barrier(super::Consistency::Linearizable, deadline);
                 caught_up.await.map_err(|_| ProposeError::NoLeader)?;
@@ -148,7 +149,7 @@ impl ReplicaInner {
         })
     }
 
-    /// Waits until this node has applied an entry; whether it has.
+    /// Waits until this node has applied the log entry at `index`. Returns false if the deadline passes first.
     pub(super) async fn wait_until_applied(&self, index: u64, deadline: Instant) -> bool {
         wait_until_applied(&self.applied, index, deadline).await
     }
@@ -186,7 +187,7 @@ impl ReplicaInner {
     }
 }
 
-/// Encodes a command that is not too large for an entry.
+/// Encodes a command, and fails with `TooLarge` if it exceeds `COMMAND_BYTES_MAX`.
 fn encode_within_size_limit(envelope: &Envelope) -> Result<EncodedCommand, ProposeError> {
     let limit = COMMAND_BYTES_MAX as u64;
     match EncodedCommand::encode(envelope) {

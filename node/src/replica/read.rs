@@ -63,7 +63,8 @@ impl ReplicaInner {
         if let Some(max) = max_staleness_ms.map(Duration::from_millis)
             && staleness.is_none_or(|staleness| staleness > max)
         {
-            // If there were no recent reads, the staleness bound may be high although the state is fresh.
+            // Ask for a new read index before refusing the read. If there were no recent reads, the staleness bound may
+            // be high although the state is fresh.
             if let Some(point) = self.read_index.next_read_index(deadline).await
                 && self.wait_until_applied(point.index, deadline).await
             {

@@ -11,21 +11,21 @@ use crate::consensus::route::{LeaderRoute, LeaderRouter};
 use crate::consensus::{Consensus, ReadIndexError};
 use crate::peers::wire::{FollowerVote, ReadIndexReply, Reply, Request};
 
-/// Readers that wait for a round; one more waits outside.
+/// The capacity of the queue of readers that wait for a read index. Further readers wait for room in the queue.
 const WAITING_READERS_MAX: usize = 16_384;
-/// Longest that one attempt takes.
+/// The timeout of one attempt to get a read index from the leader.
 const READ_INDEX_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Pause after an attempt that failed.
+/// The pause after a failed attempt to get a read index.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// The result of a round.
+/// A read index, as the result of one request to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ReadIndexResult {
     /// Every write acknowledged before `sent_at` is at or below this index.
     pub(super) index: u64,
     /// When the request was sent.
     pub(super) sent_at: Instant,
-    /// The leader that confirmed it.
+    /// The id of the leader that confirmed the read index.
     pub(super) leader: u64,
 }
 
@@ -38,7 +38,7 @@ pub(super) struct ReadIndexBatcher {
 }
 
 impl ReadIndexBatcher {
-    /// The rounds, and their task.
+    /// Creates the handle for readers, and the task that requests their read indexes. The caller must run the task.
     pub(super) fn new(
         instance: u128,
         consensus: Consensus,
@@ -54,7 +54,8 @@ impl ReadIndexBatcher {
         (ReadIndexBatcher { requests }, task)
     }
 
-    /// A read index that is requested after this call begins; `None` at the deadline.
+    /// Returns a read index that was requested from the leader after this call began; `None` if the deadline passes or
+    /// the quorum is lost first.
     pub(super) async fn next_read_index(&self, deadline: Instant) -> Option<ReadIndexResult> {
         let ask = async {
             let (reply, point) = oneshot::channel();
@@ -65,7 +66,7 @@ impl ReadIndexBatcher {
     }
 }
 
-/// The task that runs the rounds.
+/// The task that requests read indexes from the leader, one request at a time for all waiting readers.
 #[derive(Debug)]
 pub(super) struct ReadIndexTask {
     instance: u128,
@@ -81,7 +82,8 @@ impl ReadIndexTask {
             let mut waiting = vec![first];
             let mut quorum_lost = std::pin::pin!(self.consensus.quorum_lost());
             loop {
-                // The request is sent after these readers arrived, so it serves them too.
+                // Add the readers that have arrived meanwhile. The request is sent after they arrived, so its read
+                // index is valid for them too.
                 waiting.extend(std::iter::from_fn(|| self.arriving.try_recv().ok()));
                 let round = tokio::select! {
                     biased;
@@ -89,7 +91,7 @@ impl ReadIndexTask {
                     round = self.run_round() => round,
                 };
                 if let Some(point) = round {
-                    // The reader may have been cancelled.
+                    // Ignore a failed send: the reader may have been cancelled.
                     for ask in waiting {
                         ask.send(point).ok();
                     }

@@ -29,9 +29,9 @@ use crate::peers::{PeerHandlerFuture, PeerLink, PeerTarget, SnapshotSink, probe_
 const STATE_SEND_TIMEOUT: Duration = Duration::from_mins(10);
 /// The timeout for a node to confirm that its rebuild has started.
 const REBUILD_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-/// Since which peer protocol version a state is sent.
+/// The first peer protocol version in which a node can send its state to rebuild a peer's state.
 const STATE_SEND_PROTOCOL_MIN: u16 = 2;
-/// The same for a node whose log has diverged.
+/// The first peer protocol version in which a node whose log has diverged can be rebuilt.
 const DIVERGED_REBUILD_PROTOCOL_MIN: u16 = 3;
 
 impl ReplicaInner {
@@ -71,7 +71,8 @@ impl ReplicaInner {
         let link = self.peers.get_or_create_link(&target, LinkKind::Calls);
         let until = deadline.min(Instant::now() + REBUILD_REPLY_TIMEOUT);
         let mut reply = link.call(&Request::StateRebuild, until).await;
-        // After the member's restart, the link may still be pausing between attempts to connect.
+        // Retry a request that was not sent. If the member has just restarted, the link may still be pausing between
+        // attempts to connect.
         while reply.as_ref().is_err_and(|error| !error.was_sent()) && Instant::now() < until {
             sleep(REBUILD_REPLY_TIMEOUT / 20).await;
             reply = link.call(&Request::StateRebuild, until).await;
@@ -83,7 +84,7 @@ impl ReplicaInner {
         }
     }
 
-    /// Whether a member answers and speaks a peer protocol version; if not, why.
+    /// Fails, with the reason, unless member `node` answers and supports the peer protocol version `protocol`.
     async fn require_peer_protocol_version(&self, node: u64, protocol: u16) -> Result<(), String> {
         let status = self.consensus.status();
         let member = status.members.all.get(&node);
@@ -97,7 +98,8 @@ impl ReplicaInner {
         }
     }
 
-    /// Starts a rebuild unless one is running. Each result is reported once.
+    /// Starts a rebuild of this node's state unless one is running, and returns the progress. A finished rebuild's
+    /// result is returned once, and the next call starts a new rebuild.
     pub(super) fn start_local_rebuild(self: &Arc<Self>) -> Rebuilding {
         let mut stage = self.rebuild.0.lock();
         match &*stage {
@@ -133,7 +135,8 @@ impl ReplicaInner {
         Rebuilding::UnderWay
     }
 
-    /// Asks the leader for its state, and waits until it has been taken.
+    /// Saves this node's state as a backup, asks the leader for its state, and waits until this node has installed that
+    /// state.
     async fn fetch_leader_state(&self) -> Result<(), String> {
         let (leader, link, request) = self.prepare_state_request()?;
         let protocol = if request == Request::StateSend {
@@ -161,10 +164,11 @@ impl ReplicaInner {
         }
     }
 
-    /// The leader, the link to it, and the request for its state.
+    /// Returns the leader's id, the link to the leader, and the request that asks for the leader's state.
     fn prepare_state_request(&self) -> Result<(u64, PeerLink, Request), String> {
         if let Some((leader, index)) = self.check.divergence() {
-            // This node takes no appends, so it has no route to the leader.
+            // A diverged node refuses appends, so the router knows no leader. Look up the leader's address in the
+            // membership instead.
             let status = self.consensus.status();
             let member = status.members.all.get(&leader);
             let member = member
@@ -196,8 +200,8 @@ impl ReplicaInner {
         tokio::task::spawn_blocking(move || control.backup_save(backup, &name)).await?
     }
 
-    /// Sends a state that covers more entries than the peer has applied: a log cannot move backwards, so only such a
-    /// snapshot can replace a diverged one. Empty entries fill the gap.
+    /// Sends this node's state to a diverged peer that has applied entries up to `index`. A log cannot move backwards,
+    /// so the snapshot must cover a later entry; this leader first proposes `Tick` commands until its state does.
     pub(super) async fn send_state_to_diverged_peer(&self, peer: u64, index: u64) -> Reply {
         let deadline = Instant::now() + STATE_SEND_TIMEOUT / 2;
         while self.applied.at().index <= Some(index) {
@@ -248,7 +252,7 @@ impl ReplicaInner {
     }
 }
 
-/// Receives the state that replaces this node's.
+/// Receives the snapshot that replaces this node's state during a rebuild.
 pub(super) struct RebuildSnapshotSink {
     pub(super) replica: Weak<ReplicaInner>,
     pub(super) vote: VoteRecord,

@@ -12,7 +12,7 @@ pub(super) enum StateRebuildStage {
     Idle,
     /// The present state is being written to a backup.
     BackingUp,
-    /// An incoming state is accepted now.
+    /// The old state is saved, and the next incoming snapshot will replace it.
     AwaitingState,
     /// The new state has been accepted.
     StateAccepted,

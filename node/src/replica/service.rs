@@ -24,7 +24,7 @@ use crate::peers::{PeerHandlerFuture, PeerRequestHandler, SnapshotSink};
 
 /// A follower accepts further entries only when fewer committed bytes than this wait to be applied.
 const APPLY_BACKLOG_BYTES_MAX: u64 = 4 << 20;
-/// The maximum wait for that backlog to shrink.
+/// The longest time for which a follower delays an append while it waits to apply its backlog of committed entries.
 const APPLY_BACKLOG_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Handles peer requests for as long as the replica exists.
@@ -76,13 +76,15 @@ impl PeerRequestHandler for PeerService {
                     "it has committed entries that the leader lacks",
                 ));
             }
-            // A diverged log cannot be applied to the new state, so Raft installs the snapshot and drops the log.
+            // If this node has diverged, its log cannot be applied on top of the new state. So install the snapshot
+            // through Raft, which also drops the log.
             let rebuilds = rebuilds && !diverged;
             if meta.last.map(|id| id.index) <= applied && !rebuilds {
-                // All of it is in the state already: installed a moment ago, and the reply was lost.
+                // This node has already applied everything in the snapshot, so report it as done. This happens if the
+                // snapshot was just installed and the reply was lost.
                 return Err(Reply::SnapshotDone { vote });
             }
-            // Bypass openraft, which treats a full disk as fatal.
+            // Create the snapshot file through the store instead of openraft, which would treat a full disk as fatal.
             let file = store.snapshot_create().map_err(|error| {
                 failure_reply(&format!("no disk space for a snapshot: {error}"))
             })?;
@@ -106,7 +108,8 @@ impl PeerRequestHandler for PeerService {
     }
 }
 
-/// The dependencies of a snapshot installation, unless the replica is gone.
+/// Returns what a snapshot installation needs: Raft, the store and the last applied log index. Returns `None` if the
+/// replica has stopped.
 fn snapshot_install_dependencies(
     replica: &Weak<ReplicaInner>,
 ) -> Option<(Consensus, StoreControl, Option<u64>)> {
@@ -140,14 +143,15 @@ impl SnapshotSink for SnapshotInstallSink {
         Box::pin(async move {
             let (consensus, store, applied) = parts.ok_or("this node is stopping")?;
             if meta.last_log_id.map(|id| id.index) <= applied {
-                // The snapshot has nothing new, and openraft ignores it. It must not be stored under a name that would hide a
-                // truncated log.
+                // The snapshot has nothing new, so openraft will ignore it. Do not store it: a snapshot file under that
+                // name could hide that the log was truncated.
                 return consensus
                     .install_snapshot(vote, meta, file)
                     .await
                     .map_err(|error| error.to_string());
             }
-            // openraft stops for good if an installation fails, so the snapshot must be verified and durable first.
+            // Verify the snapshot and make it durable before openraft sees it, because openraft stops for good if an
+            // installation fails.
             let received = store.snapshot_receive(meta.clone(), file).await;
             let file = received.map_err(|error| format_error_chain(&error))?;
             consensus
@@ -251,7 +255,8 @@ impl ReplicaInner {
         }
     }
 
-    /// A follower that catches up receives entries faster than it applies them, and they would pile up in memory.
+    /// Delays an append while too many committed entries wait to be applied. A follower that catches up receives
+    /// entries faster than it applies them, so they would otherwise pile up in memory.
     async fn wait_for_apply_backlog(&self) {
         let is_behind = || {
             let applied = self.applied.at().index.unwrap_or(0);
@@ -269,7 +274,8 @@ impl ReplicaInner {
         }
     }
 
-    /// Only one hop: a forwarded command is proposed here or not at all.
+    /// Proposes the commands that a follower forwarded. If this node is not the leader, it refuses them instead of
+    /// forwarding them again.
     async fn handle_forwarded_proposals(&self, proposals: Vec<Proposal>) -> Vec<ForwardReply> {
         if !matches!(self.router.route(), LeaderRoute::Local(_)) {
             return vec![ForwardReply::NotProposed(NotProposed::NotLeader); proposals.len()];
@@ -289,7 +295,8 @@ impl ReplicaInner {
         ended.into_iter().map(result_to_forward_reply).collect()
     }
 
-    /// A dry run must not run on Raft's thread.
+    /// Runs a dry run that a follower forwarded. It runs on the runtime for requests, so that it cannot delay Raft's
+    /// thread.
     async fn handle_forwarded_dry_run(self: Arc<Self>, forward: DryRunRequest) -> ForwardReply {
         let deadline = Instant::now() + Duration::from_millis(forward.remaining_ms.into());
         if !matches!(self.router.route(), LeaderRoute::Local(_)) {
@@ -327,7 +334,8 @@ impl ReplicaInner {
         }
         let deadline = Instant::now() + Duration::from_millis(remaining_ms.into());
         match self.read_index.next_read_index(deadline).await {
-            // One that another node confirmed in the meantime is as good.
+            // Return the read index even if leadership has moved meanwhile: a read index that another leader confirmed
+            // is just as valid.
             Some(point) => ReadIndexReply::Index(point.index),
             None => ReadIndexReply::NotLeader,
         }
@@ -342,7 +350,7 @@ impl ReplicaInner {
         }
     }
 
-    /// Records a peer's report from `age` ago.
+    /// Records a peer's status report, whose wall clock was read `age` ago.
     pub(super) fn record_report(&self, peer: u64, report: NodeStatusReport, age: Duration) {
         self.reports.record(peer, report);
         self.shutdown_lock.record_report(peer, report);

@@ -1,9 +1,10 @@
 //! Graceful shutdown of a replica, including the transfer of leadership.
 //!
-//! openraft's own transfer needs a message that released nodes do not know, so this builds one. The leader stops proposing, waits
-//! until the entries in flight are finished and a voter has the whole log, and asks that voter to start an election. In a cluster
-//! of three, the old leader's vote completes a majority at once; in larger clusters the others follow when their leases expire.
-//! Commands wait meanwhile, and then go to the new leader.
+//! openraft's own transfer needs a message that released binaries do not know, so this module implements the transfer
+//! itself. The leader stops proposing, waits until the entries in flight are finished and a voter has the whole log,
+//! and asks that voter to start an election. In a cluster of three, the old leader's vote completes a majority at once;
+//! in larger clusters the others follow when their leases expire. Commands wait meanwhile, and then go to the new
+//! leader.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,11 +23,11 @@ const COMMAND_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a voter may take to agree to start an election.
 const TAKEOVER_REPLY_TIMEOUT: Duration = Duration::from_millis(500);
-/// A voter that was not heard for this long is not waited for.
+/// How long a voter may have been silent before a leader that steps down stops waiting for it to take over.
 const UNRESPONSIVE_VOTER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The polling interval for states that cannot be awaited.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// How long the last checkpoint may take.
+/// The timeout for the checkpoint that the node writes when it stops.
 const FINAL_CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the store and the tasks may take to end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -59,7 +60,8 @@ impl ReplicaInner {
     }
 
     async fn stop_elections_and_transfer(&self) {
-        // This cancels membership changes, so the lock becomes free soon. The next leader completes what is left unfinished.
+        // Cancelling `resign_requested` also cancels any membership change, so the membership lock becomes free soon.
+        // The next leader completes an unfinished change.
         self.resign_requested.cancel();
         let turn = timeout(COMMAND_DRAIN_TIMEOUT, self.members.acquire())
             .await
@@ -105,7 +107,8 @@ impl ReplicaInner {
         self.await_other_leader(&excluded).await
     }
 
-    /// The voter that has most of the log, once it has all of it.
+    /// Picks the voter outside `excluded` that has the most of the log. Waits, at most until `until`, for that voter to
+    /// have the whole log and for this node to have applied it.
     async fn wait_for_caught_up_voter(
         &self,
         excluded: &BTreeSet<u64>,
@@ -146,7 +149,8 @@ impl ReplicaInner {
         false
     }
 
-    /// Waits until another node is leader, for as long as that is possible. Returns whether one is.
+    /// Waits until another node is leader, and returns whether one is. Gives up after `NEW_LEADER_TIMEOUT`, or as soon
+    /// as no voter outside `excluded` responds.
     async fn await_other_leader(&self, excluded: &BTreeSet<u64>) -> bool {
         let me = self.local.node_id();
         let until = Instant::now() + NEW_LEADER_TIMEOUT;
@@ -171,7 +175,7 @@ impl ReplicaInner {
 
     pub(super) async fn stop(&self) {
         self.resign_leadership().await;
-        // Raft ends with the tasks; one of them waits for it.
+        // Cancelling `stop` also stops Raft: one of the tracked tasks shuts Raft down and waits for it.
         self.stop.cancel();
         self.tasks.close();
         if timeout(STOP_TIMEOUT, self.tasks.wait()).await.is_err() {

@@ -23,9 +23,9 @@ use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Reply, Request};
 use crate::peers::{PeerTarget, probe_member};
 
-/// The peer protocol version that has the shutdown lock.
+/// The first peer protocol version that has the shutdown lock.
 pub(super) const SHUTDOWN_LOCK_PROTOCOL_MIN: u16 = 2;
-/// The pause between two requests.
+/// The pause before a stopping node asks the leader for the shutdown lock again.
 const SHUTDOWN_LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the leader may take to answer.
 const SHUTDOWN_LOCK_REPLY_TIMEOUT: Duration = Duration::from_millis(500);
@@ -35,11 +35,11 @@ const NODE_DOWN_TIMEOUT: Duration = Duration::from_secs(3);
 /// The leader's view of a voter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum VoterHealth {
-    /// It is up and has caught up.
+    /// The voter is up and has caught up.
     Healthy,
-    /// It is down or lagging.
+    /// The voter is down or lagging.
     Unhealthy,
-    /// It got permission to stop, and is not back.
+    /// The voter got permission to stop, and is not back yet.
     Stopped,
 }
 
@@ -68,7 +68,7 @@ fn shutdown_wait_reason(others: &BTreeMap<u64, VoterHealth>) -> Option<String> {
 }
 
 impl ReplicaInner {
-    /// Waits, for at most that long, until this node may stop, and announces the stop to the others.
+    /// Waits, for at most `longest`, until this node may stop, and then announces the stop to the other members.
     pub(super) async fn await_shutdown_lock(&self, longest: Duration) {
         let until = Instant::now() + longest;
         while let Some(reason) = self.request_shutdown_lock().await {
@@ -86,7 +86,7 @@ impl ReplicaInner {
         self.announce_shutdown().await;
     }
 
-    /// Why this node has to wait, if it does.
+    /// Asks the leader for permission to stop. Returns why this node has to wait, or `None` if it may stop now.
     async fn request_shutdown_lock(&self) -> Option<String> {
         let me = self.local.node_id();
         let status = self.consensus.status();
@@ -118,7 +118,8 @@ impl ReplicaInner {
         }
     }
 
-    /// Whether a peer has a newer membership without this node. The leader does not send that one to the node it removes.
+    /// Whether a peer has a newer membership that lacks this node. This node has to ask its peers, because the leader
+    /// does not send that membership to the node that it removes.
     async fn was_removed(&self) -> bool {
         let status = self.consensus.status();
         let (net, local) = (self.peers.net().as_ref(), self.local.as_ref());
@@ -131,7 +132,7 @@ impl ReplicaInner {
         })
     }
 
-    /// Permits a node to stop, or says why it must wait.
+    /// On the leader: permits `node` to stop and returns `None`, or returns why that node must wait.
     pub(super) fn handle_shutdown_lock_request(&self, node: u64) -> Option<String> {
         let status = self.consensus.status();
         if !status.leadership.is_me {
@@ -177,7 +178,7 @@ impl ReplicaInner {
         self.shutdown_lock.grant(node);
     }
 
-    /// Announces the stop, so that the next leader knows of it too.
+    /// Tells all other members that this node is stopping, so that a future leader knows of the stop too.
     async fn announce_shutdown(&self) {
         let status = self.consensus.status();
         let me = self.local.node_id();
@@ -191,7 +192,7 @@ impl ReplicaInner {
             };
             let link = self.peers.get_or_create_link(&target, LinkKind::Calls);
             (info.protocol_max >= SHUTDOWN_LOCK_PROTOCOL_MIN).then_some(async move {
-                // A node that misses this notices the stop a moment later.
+                // Ignore a failure: a node that misses the announcement notices the stop a moment later.
                 drop(
                     link.call(
                         &Request::ShutdownLock,

@@ -43,8 +43,8 @@ use crate::tls::LogThrottle;
 const CONCURRENT_DRY_RUNS_MAX: usize = 64;
 
 impl Replica {
-    /// Opens the store, listens for peers, and begins to form or join the cluster. It returns as
-    /// soon as all runs, not when there is a leader: [`Replica::health`] says how far it is.
+    /// Opens the store, listens for peers, and begins to form or join the cluster. Returns once the tasks are running,
+    /// without waiting for a leader. [`Replica::health`] reports the progress.
     ///
     /// # Errors
     /// The data directory or the address cannot be used; the error says why and what to do.
@@ -68,7 +68,8 @@ impl Replica {
             request_runtime: Handle::current(),
         };
         let starting = start_replica(env, net, options, runtimes, own_runtime);
-        // Everything from here on belongs to Raft's runtime: sockets and timers are made there.
+        // Run the rest of the start on Raft's runtime, so that the sockets and timers that it creates belong to that
+        // runtime.
         match runtime.spawn(starting).await {
             Ok(started) => started,
             Err(error) => Err(StartError::Raft(error.to_string())),
@@ -87,9 +88,9 @@ fn validate_options(options: &ReplicaOptions) -> Result<(), StartError> {
 
 /// The runtimes of a replica.
 struct ReplicaRuntimes {
-    /// Raft and the peers.
+    /// The runtime for Raft and the peer connections.
     raft: Handle,
-    /// The replica's callers.
+    /// The runtime of the replica's callers, such as the HTTP handlers.
     request_runtime: Handle,
 }
 
@@ -249,7 +250,8 @@ async fn start_replica(
         stop: stop.clone(),
         crashed,
     };
-    // These end when Raft does, or when all command senders are dropped.
+    // The next two tasks end by themselves: the first when Raft stops, and the batcher also when all command senders
+    // are dropped.
     run.spawn_essential("Raft status", raft_tasks);
     run.spawn_essential("batcher", driver.run());
     run.spawn_until_stop("read rounds", read_index_task.run());
@@ -288,11 +290,12 @@ struct TaskSpawner {
 }
 
 impl TaskSpawner {
-    /// Runs a task without which the node is of no use: should it panic, the process has to end.
+    /// Spawns a task that the node cannot work without. If the task panics, the panic is reported as fatal, so that the
+    /// process exits.
     fn spawn_essential(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let crashed = self.crashed.clone();
         let guarded = async move {
-            // After a panic nothing of the task is used again.
+            // `AssertUnwindSafe` is sound here, because nothing of the task is used again after a panic.
             if AssertUnwindSafe(task).catch_unwind().await.is_err() {
                 crashed.send_replace(Some(format!("the task `{name}` panicked")));
             }

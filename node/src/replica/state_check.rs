@@ -22,15 +22,15 @@ use crate::peers::PeerTarget;
 use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Reply, Request};
 
-/// Interval of the checks.
+/// The default interval between checks of this node's state.
 const STATE_CHECK_INTERVAL: Duration = Duration::from_mins(1);
-/// The polling interval while a starting node catches up, and while a damaged one is still leader.
+/// The polling interval of the state check while a starting node catches up, and while this node's state is damaged.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long the others may take to come to the same entry.
+/// The timeout for a peer to apply a given log entry and reply with its digest after that entry.
 const DIGEST_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a leader with a damaged state to transfer leadership.
 const LEADERSHIP_TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The peer protocol version that asks for digests.
+/// The first peer protocol version in which nodes can ask each other for state digests.
 const DIGEST_PROTOCOL_MIN: u16 = 2;
 
 /// The result of comparing this node's digest with the voters'.
@@ -38,13 +38,14 @@ const DIGEST_PROTOCOL_MIN: u16 = 2;
 enum DigestComparison {
     /// All responding voters agree, or this node is with the majority.
     Consistent,
-    /// A majority has this one.
+    /// A majority of the voters has a different digest from this node. The field is the majority's digest.
     Mismatch(u128),
-    /// Some differ, and no majority agrees.
+    /// Some voters' digests differ from this node's, and no majority agrees on one digest.
     Undecided,
 }
 
-/// Compares this node's digest with `digests`, those of the responding voters, including this node if it is one.
+/// Compares this node's digest `ours` with the responding voters' `digests`, which include `ours` if this node votes.
+/// `voters` is the number of all voters.
 fn compare_digests(ours: u128, digests: &[u128], voters: usize) -> DigestComparison {
     let mut counts: BTreeMap<u128, usize> = BTreeMap::new();
     for digest in digests {
@@ -59,7 +60,8 @@ fn compare_digests(ours: u128, digests: &[u128], voters: usize) -> DigestCompari
     }
 }
 
-/// Checks until the replica is gone: for the first time as soon as this node has caught up.
+/// Checks this node's state periodically until the replica is dropped. The first check runs as soon as this node has
+/// caught up.
 pub(super) async fn run_state_checks(replica: Weak<ReplicaInner>, interval: Option<Duration>) {
     let mut pause = POLL_INTERVAL;
     loop {
@@ -123,7 +125,7 @@ impl ReplicaInner {
         }
     }
 
-    /// Why this node's state is not served, if it is not, and the remedy.
+    /// A message that says why this node's state is not served, and what to do. `None` if the state is not damaged.
     pub(super) fn state_damage_message(&self) -> Option<String> {
         let damage = self.check.damage()?;
         let node = self.local.node_id();
@@ -144,7 +146,8 @@ impl ReplicaInner {
         ))
     }
 
-    /// How the state differs from that of most voters, seen twice.
+    /// Returns how this node's digest differs from the majority's, but only if two comparisons in a row find a
+    /// mismatch.
     async fn confirmed_digest_mismatch(&self) -> Option<StateDamage> {
         self.find_digest_mismatch().await?;
         self.find_digest_mismatch().await
@@ -205,7 +208,8 @@ impl ReplicaInner {
         }
     }
 
-    /// The digest after an entry, for a peer. The wait is slightly shorter than the peer's timeout.
+    /// Answers a peer's request for the digest after the entry at `index`. Waits for that entry for half of the peer's
+    /// timeout at most, so that the reply arrives in time.
     pub(super) async fn handle_digest_request(&self, index: u64) -> Option<u128> {
         if self.check.is_damaged() {
             return None;
@@ -217,7 +221,8 @@ impl ReplicaInner {
         self.applied.digest_after_entry(index)
     }
 
-    /// Transfers leadership if this node has it. Until then, nothing is proposed.
+    /// Keeps a node with a damaged state from leading: pauses its proposals, transfers leadership if it is the leader,
+    /// and disables its elections.
     async fn step_down_for_damage(&self) {
         self.batcher.set_paused(true);
         if !self.consensus.leadership_watch().borrow().is_me {
@@ -236,12 +241,12 @@ impl ReplicaInner {
                 "this node's state is damaged, but leadership could not be transferred to another node"
             );
         }
-        // The transfer unpauses the batcher.
+        // Pause the batcher again, because the leadership transfer unpauses it when it ends.
         self.batcher.set_paused(true);
         self.consensus.disable_elections();
     }
 
-    /// The state was rebuilt: this node serves again and may become leader.
+    /// Lets this node serve requests and become leader again, after its state was rebuilt.
     pub(super) fn resume_after_rebuild(&self) {
         self.check.set_damage(None);
         if !self.resign_requested.is_cancelled() {

@@ -7,20 +7,20 @@ use allocator::answer::Answer;
 pub struct Proposed {
     /// The state machine's result.
     pub answer: Answer,
-    /// The index of its entry; for a dry run, the applied index.
+    /// The log index of the command's entry. For a dry run, the index of the last applied entry.
     pub index: u64,
-    /// The leader that proposed it.
+    /// The id of the leader that proposed the command.
     pub leader: u64,
 }
 
 /// How fresh a read must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Consistency {
-    /// The state of this node.
+    /// Reads this node's own state, which may lag behind the leader's.
     Local {
-        /// Wait until the state has this revision.
+        /// If set, the read waits until the local state has reached this revision.
         min_revision: Option<u64>,
-        /// Refuse if the state may be older than this.
+        /// If set, the read is refused when the local state may be older than this.
         max_staleness_ms: Option<u64>,
     },
     /// Includes every write that any node acknowledged before the read began.
@@ -30,11 +30,11 @@ pub enum Consistency {
 /// A node's Raft position, cheap enough to poll often.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaPosition {
-    /// The vote that it has given: the term, and to whom.
+    /// The node's Raft vote: the term, and the id of the node for which it voted.
     pub vote: (u64, u64),
-    /// The leader that it follows, or is.
+    /// The id of the leader, which may be this node; `None` if no leader is known.
     pub leader: Option<u64>,
-    /// Index of the last entry of its log.
+    /// The index of the last entry in the node's log.
     pub last_log_index: u64,
 }
 
@@ -43,8 +43,8 @@ pub struct ReplicaPosition {
 pub struct ReadStamp {
     /// The leader, if one is known.
     pub leader: Option<u64>,
-    /// How old the state may be at most; `None` for a linearizable read, and for a local one when
-    /// no leader has confirmed anything yet.
+    /// An upper bound on the age of the state that is read. `None` for a linearizable read, and for a local read if no
+    /// leader has confirmed this node's state yet.
     pub staleness_ms: Option<u64>,
 }
 
@@ -53,7 +53,7 @@ pub struct ReadStamp {
 pub struct ClusterStatus {
     /// The cluster's id; `None` before it is formed or joined.
     pub cluster_id: Option<u128>,
-    /// This node.
+    /// This node's id.
     pub node_id: u64,
     /// The id of this node's data directory.
     pub instance: u128,
@@ -72,39 +72,39 @@ pub struct ClusterStatus {
 /// One member of the cluster as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// Its id.
+    /// The member's node id.
     pub id: u64,
-    /// Its role.
+    /// Whether the member is a voter or a learner.
     pub role: MemberRole,
-    /// Where its peers reach it.
+    /// The address at which peers reach the member.
     pub peer_address: String,
-    /// Where clients reach it.
+    /// The URL at which clients reach the member.
     pub http_url: String,
-    /// The id of its data directory.
+    /// The instance ID of the member's data directory.
     pub instance: u128,
-    /// The last index of its log that is known here: on the leader what it has acknowledged, on
-    /// others what it last reported.
+    /// The member's last log index, as far as this node knows. The leader uses what the member has acknowledged, and
+    /// other nodes what it last reported.
     pub matched_index: Option<u64>,
-    /// Milliseconds since it was last heard of; 0 for this node itself.
+    /// Milliseconds since this node last heard from the member; 0 for this node itself, and `None` if it never has.
     pub last_contact_ms: Option<u64>,
-    /// The newest state version that its binary supports, if this node was connected to it.
+    /// The newest state version that the member's binary supports; `None` if this node is not connected to the member.
     pub knows_version: Option<u32>,
-    /// The version of its binary, while this node is connected to it.
+    /// The version of the member's binary; `None` if this node is not connected to the member.
     pub version: Option<String>,
-    /// Why there is no connection to it although it is reachable.
+    /// Why this node has no connection to the member although the member is reachable.
     pub connection_error: Option<String>,
 }
 
 /// A member's role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemberRole {
-    /// Votes and counts for the quorum.
+    /// A member that votes and counts towards the quorum.
     Voter,
-    /// Receives the log, does not vote.
+    /// A member that receives the log, but does not vote.
     Learner,
 }
 
-/// Whether a node works, with reasons where not.
+/// A node's liveness and readiness, with the reasons for any failure, and its warnings.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Health {
     /// Why the process should be ended; empty when it is alive.

@@ -8,11 +8,12 @@ use tokio::time::Instant;
 
 use crate::peers::wire::NodeStatusReport;
 
-/// A node that lacks more entries has not caught up.
+/// Maximum number of log entries by which a node may lag and still count as caught up.
 pub(super) const CAUGHT_UP_LAG_ENTRIES_MAX: u64 = 1_024;
 /// How long to wait for a stopped node to come back.
 const RESTART_TIMEOUT: Duration = Duration::from_mins(1);
-/// A report within this time after a node got permission to stop may predate the stop.
+/// How long after a node got permission to stop its reports are not taken as a sign of its restart. Such a report may
+/// have been sent before the stop.
 const POST_GRANT_STALE_REPORT_WINDOW: Duration = Duration::from_secs(1);
 
 /// The nodes that got permission to stop, and why this node is still waiting.
@@ -23,7 +24,8 @@ pub(super) struct ShutdownLock {
 }
 
 impl ShutdownLock {
-    /// Records a node's report. If it had stopped, it has restarted, and counts again once it has caught up.
+    /// Handles a node's status report. If the node had stopped, the report shows that it has restarted, and it gives up
+    /// the shutdown lock once it has caught up.
     pub(super) fn record_report(&self, node: u64, report: NodeStatusReport) {
         let mut away = self.stopping_nodes.lock();
         let is_back = away

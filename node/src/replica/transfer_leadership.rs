@@ -9,13 +9,13 @@ use super::{MemberError, ReplicaInner};
 use crate::consensus::route::LeaderRoute;
 use crate::peers::wire::{Reply, Request};
 
-/// The peer protocol version that has leadership transfers.
+/// The first peer protocol version in which a node can ask the leader to transfer leadership to a chosen voter.
 const LEADER_TRANSFER_PROTOCOL_MIN: u16 = 2;
-/// The interval between checks of the leader.
+/// How often to check whether the chosen voter has become leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl ReplicaInner {
-    /// Transfers leadership to a voter. Returns once this node follows it.
+    /// Transfers leadership to the voter `node`. Returns once this node sees that voter as the leader.
     pub(super) async fn transfer_leadership_to(
         &self,
         node: u64,
@@ -62,7 +62,7 @@ impl ReplicaInner {
         Ok(())
     }
 
-    /// Transfers leadership to exactly that voter.
+    /// On the leader: transfers leadership to the voter `node`, and asks no other voter if that fails.
     pub(super) async fn handle_leadership_transfer(&self, node: u64) -> Reply {
         let unable = |reason: &str| Reply::Unable {
             reason: reason.to_owned(),

@@ -42,7 +42,7 @@ impl ReplicaInner {
         Ok(before)
     }
 
-    /// Whether every member knows a version.
+    /// Fails unless every other member answers, and runs a binary that supports the state version `version`.
     async fn require_members_support(&self, version: u32) -> Result<(), UpgradeError> {
         let members = Arc::clone(&self.consensus.status().members);
         let (net, local) = (self.peers.net().as_ref(), self.peers.local().as_ref());
@@ -91,7 +91,7 @@ impl ReplicaInner {
             _ => UpgradeError::NoLeader,
         })?;
         match answer.answer.result {
-            // Another request has activated it meanwhile.
+            // Treat this refusal as success: another request has activated the version meanwhile.
             Err(Rejection::VersionRefused { active, .. }) if active >= version => Ok(()),
             Err(_) => Err(UpgradeError::OutcomeUnknown),
             Ok(_) => Ok(()),

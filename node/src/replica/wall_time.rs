@@ -4,21 +4,22 @@ use allocator::command::Command;
 
 use super::{Replica, ReplicaInner};
 
-/// Wall time that is further ahead than this is warned about.
+/// The node warns if the wall time in the replicated state is more than this far ahead of the hosts' clocks.
 const STATE_TIME_AHEAD_WARN_MS: u64 = 60_000;
 
 impl Replica {
-    /// The wall time of a majority of the hosts, if one was heard lately.
+    /// The wall time of a majority of the hosts; `None` without recent clock readings from a quorum.
     pub(crate) fn majority_wall_time_ms(&self) -> Option<u64> {
         self.inner.clock.majority_wall_ms()
     }
 
-    /// How far the wall time in the state is ahead of that.
+    /// How far the wall time in the replicated state is ahead of the majority of the hosts' clocks.
     pub(crate) fn state_time_ahead_ms(&self) -> Option<u64> {
         self.inner.state_time_ahead_ms()
     }
 
-    /// See [`time_ahead_warning`].
+    /// The warning from [`time_ahead_warning`] if the wall time in the replicated state is too far ahead of the hosts'
+    /// clocks.
     pub(crate) fn state_time_warning(&self) -> Option<String> {
         self.inner.state_time_warning()
     }
@@ -35,7 +36,8 @@ impl ReplicaInner {
     }
 }
 
-/// The remedy if the wall time in the state is that far ahead of the hosts' clocks.
+/// Returns a warning with the remedy if `ahead_ms`, by which the state's wall time is ahead of the hosts' clocks, is
+/// more than a minute.
 pub(crate) fn time_ahead_warning(ahead_ms: u64, version: u32) -> Option<String> {
     let upgrade = if version < Command::TimeCorrect.since() {
         "`ipamctl cluster upgrade` and then "

@@ -15,7 +15,7 @@ use crate::metrics::tls as metrics;
 /// The first byte of a TLS connection: a handshake (RFC 8446 §5.1). Neither HTTP nor a peer's frame begins with it.
 const TLS_HANDSHAKE_BYTE: u8 = 22;
 
-/// A connection that is open.
+/// An accepted connection, with TLS or in plaintext.
 pub type Connection = Either<TlsStream<TcpStream>, TcpStream>;
 
 /// Accepts the connections of a port.
@@ -28,14 +28,15 @@ pub struct Acceptor {
 /// Why a connection was not accepted.
 #[derive(Debug)]
 pub enum Refused {
-    /// The client sent plaintext, which has not been read yet.
+    /// The client sent plaintext, which this port does not allow. The stream's data is still unread.
     Plain(TcpStream),
     /// The handshake failed, or the connection did.
     Failed(io::Error),
 }
 
 impl Acceptor {
-    /// An acceptor with these certificates. During a migration to TLS it also accepts plaintext.
+    /// Creates an acceptor with these certificates. With `allows_plaintext`, which is for a migration to TLS, it also
+    /// accepts connections without TLS.
     pub fn new(keys: Arc<Keys>, allows_plaintext: bool) -> Self {
         Self {
             keys,
@@ -52,7 +53,8 @@ impl Acceptor {
         self.allows_plaintext
     }
 
-    /// Opens a connection that has arrived; the caller bounds the time.
+    /// Performs the TLS handshake on an incoming connection, or accepts plaintext if that is allowed. The caller must
+    /// add a timeout.
     ///
     /// # Errors
     /// [`Refused`].

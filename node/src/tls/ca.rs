@@ -24,7 +24,7 @@ const DAY_SECONDS: i64 = 86_400;
 /// A certificate's validity period.
 #[derive(Debug, Clone, Copy)]
 struct ValidityPeriod {
-    /// Unix time.
+    /// The current time in Unix seconds, from which the period counts.
     now: i64,
     seconds: i64,
 }
@@ -89,17 +89,17 @@ pub enum CaError {
     /// There is no CA in the directory.
     #[error("cannot read {}; create a CA with `ipamd cert ca {}`", path.display(), folder.display())]
     NoCa {
-        /// The file that is not there.
+        /// The CA's file that could not be read.
         path: PathBuf,
-        /// The folder.
+        /// The CA's directory.
         folder: PathBuf,
         /// The OS error.
         source: io::Error,
     },
-    /// The certificate is not that of the key, or not one of ours.
+    /// The CA's certificate does not match its key, or was not created by `ipamd cert ca`.
     #[error("{} and its ca.key were not created by `ipamd cert ca`; for another CA, use that CA's own tools", .0.display())]
     ForeignCa(PathBuf),
-    /// The name cannot be a folder's.
+    /// The name of the node or client cannot be used as a directory name.
     #[error("{0:?} is not a valid name; use letters, digits, `.`, `-` and `_`")]
     Name(String),
     /// A host or the CA is not valid in a certificate.
@@ -108,7 +108,7 @@ pub enum CaError {
     /// A file cannot be written.
     #[error("cannot write {}", path.display())]
     Unwritable {
-        /// The file.
+        /// The file that could not be written.
         path: PathBuf,
         /// The OS error.
         source: io::Error,

@@ -11,7 +11,7 @@ use super::x509::{CertificateFields, CertificateValidity};
 #[derive(Clone, PartialEq, Eq)]
 pub struct Certificate {
     leaf: CertificateDer<'static>,
-    /// When the first certificate of its chain expires, as a Unix time.
+    /// The earliest expiry among the certificates of the chain, as a Unix time.
     not_after: Option<i64>,
 }
 
@@ -31,7 +31,8 @@ impl Certificate {
         })
     }
 
-    /// When it or an intermediate expires, in wall time. Its last second is still valid.
+    /// The wall time at which this certificate or an intermediate certificate becomes invalid, which is one second
+    /// after its `notAfter`.
     pub(crate) fn expires_at_ms(&self) -> Option<u64> {
         let ends = u64::try_from(self.not_after? + 1).unwrap_or(0);
         Some(ends.saturating_mul(1_000))
@@ -42,7 +43,8 @@ impl Certificate {
         CertificateFields::parse(&self.leaf)?.common_name()
     }
 
-    /// Whether it names a host: a DNS name, which a `*.` may stand for, or an address.
+    /// Whether this certificate is valid for `host`, which is a DNS name or an IP address. A wildcard such as
+    /// `*.example.com` counts.
     pub fn names(&self, host: &str) -> bool {
         let Ok(host) = ServerName::try_from(host) else {
             return false;

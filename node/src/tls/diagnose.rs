@@ -12,7 +12,7 @@ use super::certificate::Certificate;
 use super::provider::select_crypto_provider;
 use super::x509::{CertificateFields, CertificateValidity};
 
-/// One such reason.
+/// A reason why clients or peers would reject a certificate.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CertificateProblem {
     #[error("it or a certificate of its chain expired at {0}")]
@@ -35,7 +35,7 @@ pub(super) enum CertificateProblem {
     Untrusted(String),
 }
 
-/// What peers check in addition.
+/// The inputs for the extra checks that peers make of a node's certificate: its CA and its host name.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PeerCertificateChecks<'a> {
     pub(super) roots: &'a RootCertStore,
@@ -76,7 +76,8 @@ pub(super) fn diagnose_chain(
     faults.extend(
         (!fields.allows_key_usage(|it| it.client_auth)).then_some(CertificateProblem::NoClientAuth),
     );
-    // Verification stops at its first error, which would repeat one of those above.
+    // Verify the chain only if no fault was found above. Verification stops at its first error, which would only repeat
+    // that fault.
     if faults.is_empty() {
         faults.extend(verify_chain(chain, roots, now).err().map(|error| {
             let error = format!("{error:?}");
@@ -96,7 +97,7 @@ fn verify_chain(
     let (leaf, intermediates) = chain.split_first().ok_or(webpki::Error::BadDer)?;
     let now = Duration::from_secs(u64::try_from(now).unwrap_or(0));
     let leaf = EndEntityCert::try_from(leaf)?;
-    // An intermediate may restrict the usage, too.
+    // Verify the chain for both client and server use, because an intermediate certificate may restrict the usage too.
     for usage in [KeyUsage::client_auth(), KeyUsage::server_auth()] {
         leaf.verify_for_usage(
             select_crypto_provider()

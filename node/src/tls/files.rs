@@ -17,13 +17,13 @@ const CA_FILE_NAME: &str = "ca.crt";
 pub struct Files {
     /// The certificate chain.
     pub certificate: PathBuf,
-    /// Its key.
+    /// The file with the certificate's private key.
     pub key: PathBuf,
     /// The CA certificates for verifying clients or peers.
     pub authority: Option<PathBuf>,
 }
 
-/// The contents of those files.
+/// The contents of a port's certificate, key and CA files.
 #[derive(PartialEq, Eq)]
 pub(super) struct TlsFileContents {
     pub(super) certificate: Vec<u8>,
@@ -43,7 +43,7 @@ pub enum TlsError {
     /// A file cannot be read.
     #[error("{}", text_file::describe_read_error(path, error))]
     Unreadable {
-        /// The file.
+        /// The file that could not be read.
         path: PathBuf,
         /// The OS error.
         error: io::Error,
@@ -51,7 +51,7 @@ pub enum TlsError {
     /// A file lacks the expected PEM section.
     #[error("{} has no {what} in PEM format, which begins with `-----BEGIN`", path.display())]
     Missing {
-        /// The file.
+        /// The file that lacks the PEM section.
         path: PathBuf,
         /// The expected section.
         what: &'static str,
@@ -59,25 +59,25 @@ pub enum TlsError {
     /// A key or certificate is in a format or of a type that is not supported.
     #[error("{} cannot be used: {reason}", path.display())]
     Unsupported {
-        /// The file.
+        /// The file with the unsupported key or certificate.
         path: PathBuf,
         /// The cause and the remedy.
         reason: &'static str,
     },
-    /// The two belong to different pairs.
+    /// The private key does not match the certificate.
     #[error("the key in {} does not match the certificate in {}", key.display(), certificate.display())]
     OtherKey {
-        /// The certificate.
+        /// The certificate's file.
         certificate: PathBuf,
-        /// The key.
+        /// The key's file.
         key: PathBuf,
     },
     /// The file was read, but its contents are invalid.
     #[error("the certificate in {} cannot be used: {reason}", path.display())]
     Unusable {
-        /// The file.
+        /// The file with the unusable certificate.
         path: PathBuf,
-        /// What is wrong.
+        /// What is wrong with the certificate.
         reason: String,
     },
 }
@@ -93,7 +93,7 @@ impl TlsError {
     }
 }
 
-/// The contents of a PEM file, however it was saved.
+/// Reads a PEM file, and normalizes its text, so that it parses whichever editor saved it.
 pub(super) fn read_pem(path: &Path) -> Result<Vec<u8>, TlsError> {
     let file = fs::read(path).map_err(|error| TlsError::Unreadable {
         path: path.to_owned(),

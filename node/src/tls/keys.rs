@@ -23,9 +23,11 @@ use super::provider::select_crypto_provider;
 use super::x509::CertificateValidity;
 use crate::metrics::tls as metrics;
 
-/// How often the files are read. A mounted secret changes by a symlink swap, which a file watch misses.
+/// How often the certificate files are checked for changes. They are polled because a mounted Kubernetes Secret changes
+/// by a symlink swap, which a file watch misses.
 const CERTIFICATE_POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// How long after a refusal they are read once more, before it is reported.
+/// The delay before the certificate files are read once more after a failed reload. The failure is reported only if
+/// that second attempt fails too.
 const RELOAD_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The port that the certificates are for.
@@ -35,12 +37,13 @@ pub enum Port {
     Http,
     /// The peer port. Both sides present a certificate.
     Peers,
-    /// Those of the port for a kube-apiserver: the HTTP port's certificate, with the CA of the front proxy.
+    /// The port for a kube-apiserver. It uses the HTTP port's certificate, and verifies clients with the CA of the
+    /// front proxy.
     Aggregated,
 }
 
 impl Port {
-    /// Its name in metrics and logs.
+    /// The port's name in metrics and logs.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Http => "http",
@@ -68,7 +71,7 @@ struct LoadedTlsConfig {
     server: Arc<ServerConfig>,
     client: Option<Arc<ClientConfig>>,
     chain: Vec<CertificateDer<'static>>,
-    /// The CAs of peers; `None` for the HTTP port.
+    /// The CAs against which peers are verified; `None` except for the peer port.
     peer_roots: Option<Arc<RootCertStore>>,
 }
 
@@ -81,8 +84,8 @@ impl fmt::Debug for Keys {
 }
 
 impl Keys {
-    /// Those in the files. A peer certificate should name `host`. One that others would refuse is
-    /// loaded with a warning, since there is no better one yet.
+    /// Loads a port's certificates from `files`. A peer certificate should name `host`. A certificate that clients or
+    /// peers would refuse is loaded with a warning, because there is no better certificate yet.
     ///
     /// # Errors
     /// [`TlsError`]: a file is missing, or has something else in it.
@@ -104,7 +107,7 @@ impl Keys {
         Arc::clone(&self.loaded.read().server)
     }
 
-    /// For connections to peers.
+    /// The TLS configuration for outgoing connections to peers; `None` except for the peer port.
     pub(crate) fn client_config(&self) -> Option<Arc<ClientConfig>> {
         self.loaded.read().client.clone()
     }
@@ -128,7 +131,7 @@ impl Keys {
         self.warning.read().clone()
     }
 
-    /// Reads the files periodically, for as long as it is polled.
+    /// Reloads the certificate files periodically and on request, until the future is dropped.
     pub async fn refresh_loop(self: Arc<Self>, env: Arc<dyn Env>) {
         let now = || i64::try_from(env.wall_ms() / 1_000).unwrap_or(i64::MAX);
         let mut refusal = None;
@@ -141,14 +144,15 @@ impl Keys {
             let is_first = refusal.is_none();
             refusal = self.reload_on_blocking_thread(now()).await;
             if refusal.is_some() && is_first {
-                // The files may have been read between the writes of certificate and key.
+                // Retry once after a pause, because the files may have been read between the writes of the certificate
+                // and the key.
                 sleep(RELOAD_RETRY_DELAY).await;
                 refusal = self.reload_on_blocking_thread(now()).await;
             }
         }
     }
 
-    /// Loads the files if they have changed; the error if they are refused.
+    /// Reloads the certificate files if they have changed. Returns the error if the new files are refused.
     async fn reload_on_blocking_thread(self: &Arc<Self>, now: i64) -> Option<TlsError> {
         let keys = Arc::clone(self);
         match spawn_blocking(move || keys.reload_if_changed(now)).await {
@@ -167,7 +171,8 @@ impl Keys {
             return Ok(());
         }
         let loaded = LoadedTlsConfig::new(self.port, &self.files, contents)?;
-        // A fault that the certificate in use has too makes nothing worse.
+        // Refuse the new certificate only for a kind of fault that the certificate in use does not have. A fault that
+        // both have makes nothing worse.
         let known: Vec<_> = self
             .certificate_problems(&current, now)
             .iter()
@@ -298,7 +303,7 @@ impl LoadedTlsConfig {
             Port::Http | Port::Aggregated => {
                 server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
             }
-            // A resumed session would outlive the peer's certificate.
+            // Disable session resumption for peers, because a resumed session could outlive the peer's certificate.
             Port::Peers => server.session_storage = Arc::new(NoServerSessionStorage {}),
         }
         Ok(Self {

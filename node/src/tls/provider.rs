@@ -2,7 +2,7 @@
 
 use rustls::crypto::CryptoProvider;
 
-/// ring builds within seconds, and needs no extra tools.
+/// Returns ring as the cryptography provider, because it builds within seconds and needs no extra tools.
 #[expect(
     deprecated,
     reason = "it has no post-quantum key exchange; providers that do take longer to build than ipamd"

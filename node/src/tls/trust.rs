@@ -26,7 +26,7 @@ pub(crate) fn client_config_with_ca(
         }
     } else {
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        // The container image has none.
+        // Fall back to Mozilla's root certificates if the system has none, as in the container image.
         if roots.is_empty() {
             roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
         }

@@ -15,8 +15,8 @@ pub(super) struct CertificateValidity {
 pub(super) struct CertificateFields<'a>(X509Certificate<'a>);
 
 impl CertificateValidity {
-    /// The periods of a leaf and of the certificates in `chain` that lead from it towards its CA.
-    /// Of several for one CA the one that expires last counts; unrelated ones do not.
+    /// The validity periods of the leaf, and of the certificates in `chain` that lead from the leaf towards its CA. If
+    /// `chain` has several certificates for one CA, only the last to expire counts. Unrelated certificates are ignored.
     pub(super) fn periods_along_chain(chain: &[CertificateDer<'_>]) -> Vec<Self> {
         let mut path: Vec<_> = chain
             .first()
@@ -39,14 +39,14 @@ impl CertificateValidity {
         path.iter().map(CertificateFields::validity).collect()
     }
 
-    /// That of the certificate of a chain that expires first.
+    /// The validity period of the certificate in `chain` that expires first.
     pub(super) fn first_to_expire(chain: &[CertificateDer<'_>]) -> Option<Self> {
         Self::periods_along_chain(chain)
             .into_iter()
             .min_by_key(|one| one.not_after)
     }
 
-    /// Its last tenth has begun: automatic renewal would have happened by now.
+    /// Whether the last tenth of the validity period has begun, by which time an automatic renewal would have happened.
     pub(super) fn expires_soon(self, now: i64) -> bool {
         now >= self.not_after - (self.not_after - self.not_before) / 10
     }
@@ -65,13 +65,14 @@ impl<'a> CertificateFields<'a> {
         (!name.is_empty()).then(|| name.to_owned())
     }
 
-    /// Whether it may be used for a purpose. Without the extension it may be used for any.
+    /// Whether the certificate's extended key usage allows a purpose. A certificate without that extension may be used
+    /// for any purpose.
     pub(super) fn allows_key_usage(&self, has_purpose: fn(&ExtendedKeyUsage<'_>) -> bool) -> bool {
         let usage = self.0.extended_key_usage();
         usage.is_ok_and(|usage| usage.is_none_or(|usage| has_purpose(usage.value)))
     }
 
-    /// Whether it is that of a CA.
+    /// Whether this is a CA certificate.
     pub(super) fn is_ca(&self) -> bool {
         self.0.is_ca()
     }

@@ -20,16 +20,16 @@ pub const PASSES_MAX: u64 = 500_000;
 /// How long an expired token is still listed, in wall time.
 pub const ENDED_KEPT_MS: u64 = 7 * 86_400_000;
 
-/// A role in one tenant or in all. Each role includes the permissions of those before it.
+/// An access role, in one tenant or in all. Each role includes the permissions of the roles before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Role {
-    /// May read.
+    /// The role that may only read.
     Viewer,
-    /// May claim and release.
+    /// The role that may also claim and release blocks.
     User,
-    /// May manage pools.
+    /// The role that may also manage pools.
     Operator,
-    /// May do everything, in all tenants.
+    /// The role that may do everything, in all tenants.
     Admin,
 }
 
@@ -89,9 +89,9 @@ permissions! {
 pub enum Grant {
     /// A role in one tenant, or in all if none is named.
     Role {
-        /// The role.
+        /// The access role that is granted.
         role: Role,
-        /// The tenant.
+        /// The tenant in which the role applies; `None` for all tenants.
         tenant: Option<Name>,
     },
     /// The `node` role: only the access that a host needs for its own workloads.
@@ -103,11 +103,11 @@ pub enum Grant {
 /// A role that is limited to some pools and their descendants.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolGrant {
-    /// `User` or `Operator`.
+    /// The access role that applies in the pools: `User` or `Operator`.
     pub role: Role,
-    /// The tenant.
+    /// The tenant that owns the pools.
     pub tenant: Name,
-    /// The pools; at least one.
+    /// The pools to which the role is limited; at least one.
     pub pools: BTreeSet<Name>,
 }
 
@@ -116,37 +116,38 @@ pub struct PoolGrant {
 pub struct PoolLimitRefusal {
     /// The role that the command needs.
     pub role: Role,
-    /// The tenant.
+    /// The tenant in which the caller's role is limited to pools.
     pub tenant: Name,
-    /// The first of the pools in which the caller has that role.
+    /// The names of the pools in which the caller has the needed role. A long list is truncated.
     pub pools: Vec<Name>,
-    /// Whether there are further ones.
+    /// Whether `pools` was truncated.
     pub has_more_pools: bool,
-    /// What the command would do.
+    /// The action of the command that the limited role does not allow.
     pub cause: PoolLimitCause,
 }
 
 /// What a role that is limited to pools may not do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PoolLimitCause {
-    /// Use or change another pool; `None` if that belongs to another tenant.
+    /// The command uses or changes a pool outside the role's pools. Has that pool's name, or `None` if the pool belongs
+    /// to another tenant.
     Outside(Option<Name>),
-    /// Resize, move, split or delete this listed pool.
+    /// The command resizes, moves, splits or deletes this pool, which is one of the pools that the grant lists.
     ListedPool(Name),
-    /// Change with whom a pool is shared.
+    /// The command changes with which tenants a pool is shared.
     Sharing,
-    /// Act on the tenant as a whole: on root pools, classes or owners.
+    /// The command acts on the tenant as a whole: on root pools, classes or owners.
     TenantWide,
-    /// Leave the VLAN domain or ranges of the listed pools. Added in version 7.
+    /// The command would take a pool out of the VLAN domain or VLAN ranges of the role's pools. Added in version 7.
     Vlans,
 }
 
 /// The `node` role, with which a host claims and releases only for itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeGrant {
-    /// The tenant.
+    /// The tenant in which the host may claim and release.
     pub tenant: Name,
-    /// The host. If absent, the host that the bearer's identity proves.
+    /// The host's name. If `None`, the host that the bearer's identity proves.
     pub node: Option<Name>,
     /// The pools that the host may use in addition to its own. If empty, all pools of the tenant.
     pub pools: Vec<Name>,
@@ -164,7 +165,7 @@ impl Grant {
         }
     }
 
-    /// The grant, if it is limited to pools.
+    /// Returns the role and its pools if this grant is limited to pools, otherwise `None`.
     pub fn limited(&self) -> Option<&PoolGrant> {
         match self {
             Self::Pools(limited) => Some(limited),
@@ -172,7 +173,8 @@ impl Grant {
         }
     }
 
-    /// Whether this grant has the permission in some pools of the tenant `asked`. The state machine decides on each command.
+    /// Whether this grant is limited to pools of the tenant `asked`, and has the permission there. The state machine
+    /// then checks that each command stays within those pools.
     pub fn covers_in_pools(&self, permission: Permission, asked: Option<&Name>) -> bool {
         self.limited()
             .is_some_and(|it| it.role >= permission.role() && asked == Some(&it.tenant))
@@ -211,11 +213,12 @@ impl fmt::Debug for TokenHash {
 /// A subject or group of an external identity provider.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Identity {
-    /// The issuer.
+    /// The identity provider that issues the JWTs.
     pub issuer: Box<str>,
-    /// The subject, or the group.
+    /// The name of the subject or group.
     pub name: Box<str>,
-    /// The claim of the JWT that must have that name; `None` for the one that the node's configuration names.
+    /// The JWT claim, such as `sub`, that must have `name` as its value. `None` for the JWT claim that the node's
+    /// configuration names.
     #[serde(with = "crate::versioned::v6")]
     pub jwt_claim: Option<Box<str>>,
 }
@@ -223,13 +226,13 @@ pub struct Identity {
 /// How the bearer of a credential authenticates.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Bearer {
-    /// With the token that has this hash.
+    /// The bearer presents the token that has this hash.
     Token(TokenHash),
-    /// With a JWT for this subject.
+    /// The bearer presents a JWT for this subject.
     Subject(Identity),
-    /// With a JWT that lists this group.
+    /// The bearer presents a JWT that lists this group.
     Group(Identity),
-    /// With a client certificate that has this common name.
+    /// The bearer presents a client certificate that has this common name.
     Certificate(Box<str>),
 }
 
@@ -243,7 +246,7 @@ pub enum CredentialKind {
 }
 
 impl Bearer {
-    /// The kind of credential that has such a bearer.
+    /// The kind of credential, token or binding, that authenticates in this way.
     pub fn kind(&self) -> CredentialKind {
         match self {
             Self::Token(_) => CredentialKind::Token,
@@ -255,18 +258,18 @@ impl Bearer {
 /// The specification of a credential.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CredentialSpec {
-    /// Its name, which can be reused after the credential is deleted.
+    /// The credential's name, which can be reused after the credential is deleted.
     pub name: Name,
-    /// How its bearer authenticates.
+    /// How the credential's bearer authenticates.
     pub bearer: Bearer,
-    /// Its privileges; at most [`GRANTS_MAX`].
+    /// The privileges that the credential gives; at most [`GRANTS_MAX`].
     pub grants: Vec<Grant>,
-    /// When it expires, in wall time.
+    /// When the credential expires, in wall time; `None` if it never expires.
     pub ends_at_ms: Option<u64>,
 }
 
 impl CredentialSpec {
-    /// Whether one of its roles is limited to pools.
+    /// Whether any of the credential's roles is limited to pools.
     pub fn has_pool_grant(&self) -> bool {
         self.grants.iter().any(|grant| grant.limited().is_some())
     }
@@ -275,17 +278,17 @@ impl CredentialSpec {
 /// A credential, as queries return it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CredentialView {
-    /// Its specification.
+    /// The credential's name, bearer, grants and expiry.
     pub spec: CredentialSpec,
     /// A unique id that is never reused.
     pub id: u64,
-    /// The revision at which it was created.
+    /// The revision at which the credential was created.
     pub revision: u64,
-    /// When it was created.
+    /// When the credential was created.
     pub created_at_ms: u64,
-    /// Who created it.
+    /// Who created the credential.
     pub created_by: Box<str>,
-    /// When it was last used, accurate to about an hour.
+    /// When the credential was last used, accurate to about an hour; `None` if no use is recorded.
     pub used_at_ms: Option<u64>,
 }
 
@@ -294,15 +297,16 @@ pub struct CredentialView {
 pub struct PresentedCredential {
     /// The credential's id.
     pub id: u64,
-    /// The host that the bearer's identity proves.
+    /// The host that the bearer's identity proves, if any, for a grant of the `node` role.
     pub node: Option<Name>,
-    /// The ids of the bearer's other bindings, whose roles in pools add up.
+    /// The ids of the other bindings that match the bearer. The bearer may write in the pools of all their pool-limited
+    /// roles together.
     #[serde(with = "crate::versioned::v6")]
     pub others: Vec<u64>,
 }
 
 impl PresentedCredential {
-    /// A credential by itself, for no particular host.
+    /// Returns the credential with this id, without a host and without other bindings.
     pub fn new(id: u64) -> Self {
         Self {
             id,
@@ -312,7 +316,7 @@ impl PresentedCredential {
     }
 }
 
-// Names of 0.2.0, which programs that use `ipam-client` may still have.
+// The names that these types had in 0.2.0, kept for programs that use `ipam-client`.
 #[doc(hidden)]
 pub use CredentialKind as PassKind;
 #[doc(hidden)]

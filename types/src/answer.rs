@@ -28,7 +28,8 @@ pub struct Answer {
     pub revision: u64,
     /// The outcome, or the reason for the rejection.
     pub result: Result<Outcome, Rejection>,
-    /// The expirations that were processed, by an expiry command or by a claim on a full pool.
+    /// Counts of the expirations that the command processed. Only an expiry command, or a claim on a full pool,
+    /// processes any.
     pub swept: Swept,
 }
 
@@ -41,19 +42,19 @@ pub enum Outcome {
     TenantCreated(Box<TenantView>),
     /// An identical tenant already existed.
     TenantRepeated(Box<TenantView>),
-    /// A tenant was deleted; its last state.
+    /// A tenant was deleted. Contains the tenant's last state.
     TenantDeleted(Box<TenantView>),
     /// A pool was created.
     PoolCreated(Box<PoolView>),
     /// An identical pool already existed.
     PoolRepeated(Box<PoolView>),
-    /// A pool was edited, or already had these values.
+    /// A pool was edited, or already had the requested values.
     PoolEdited(Box<PoolView>),
-    /// A tenant was edited, or already had these values.
+    /// A tenant was edited, or already had the requested values.
     TenantEdited(Box<TenantView>),
-    /// A claim was edited, or already had these values.
+    /// A claim was edited, or already had the requested values.
     ClaimEdited(Box<ClaimView>),
-    /// A pool was deleted; its last state.
+    /// A pool was deleted. Contains the pool's last state.
     PoolDeleted(Box<PoolView>),
     /// The allocations under a pool were released, and the pool was deleted if none remained.
     PoolCascaded(Box<PoolCascaded>),
@@ -61,63 +62,65 @@ pub enum Outcome {
     ClaimCreated(Box<ClaimView>),
     /// The claim already existed, and keeps its block.
     ClaimRepeated(Box<ClaimView>),
-    /// A claim was released; its last state.
+    /// A claim was released. Contains the claim's last state.
     ClaimReleased(Box<ClaimView>),
-    /// The allocation with that generation had already ended; its last state.
+    /// The allocation with the generation that the release named had already ended. Contains the claim's last state.
     ClaimAlreadyReleased(Box<ClaimView>),
     /// The claim is confirmed as in use, by this command or an earlier one.
     ClaimConfirmed(Box<ClaimView>),
-    /// The lease was renewed.
+    /// The claim's lease was renewed.
     ClaimRenewed(Box<ClaimView>),
-    /// A block in its grace period was freed early; the allocation's last state.
+    /// A block in its grace period was freed early. Contains the allocation's last state.
     AllocationReclaimed(Box<AllocationView>),
     /// An owner's claims were released.
     OwnerReleased(Box<OwnerReleased>),
-    /// A live set was recorded, and the claims of absent holders were released if they were due.
+    /// A reconcile recorded its list of live owners, and released those claims of absent owners that were due.
     Reconciled(Box<Reconciled>),
-    /// Due leases and grace periods were processed.
+    /// The claim leases and grace periods that were due were processed.
     Expired(Swept),
     /// The log clock was advanced by a test.
     ClockAdvanced {
-        /// The total of all such advances since the cluster was bootstrapped.
+        /// The total time by which tests have advanced the log clock since the cluster was bootstrapped.
         advanced_ms: u64,
     },
-    /// The cluster's settings were edited, or already had these values.
+    /// The cluster's settings were edited, or already had the requested values.
     SettingsEdited(Settings),
-    /// One result for each operation. A rejected atomic batch yields [`Rejection::BatchRefused`] instead.
+    /// A batch was applied, with one result for each operation. A rejected atomic batch yields
+    /// [`Rejection::BatchRefused`] instead.
     Batch(Vec<Result<Outcome, Rejection>>),
     /// A token or binding was created.
     CredentialCreated(Box<CredentialView>),
     /// An identical token or binding already existed.
     CredentialRepeated(Box<CredentialView>),
-    /// A token or binding was deleted; its last state.
+    /// A token or binding was deleted. Contains its last state.
     CredentialDeleted(Box<CredentialView>),
-    /// A host's report was recorded. This variant and the following ones were added in version 4.
+    /// A host's recovery report was recorded. This variant and the following variants were added in version 4.
     HostReported(Name, Box<HostReport>),
-    /// The recovery has ended, now or earlier.
+    /// The recovery has ended, through this command or an earlier one.
     RecoveryEnded(RecoveryView),
-    /// The plan was changed, would be changed, or already was as requested.
+    /// The address plan was changed, would be changed (in a dry run), or already was as requested.
     PlanChanged(Box<PlanChanged>),
     /// A class was created.
     ClassCreated(Box<ClassView>),
     /// An identical class already existed.
     ClassRepeated(Box<ClassView>),
-    /// A class was edited, or already had these values.
+    /// A class was edited, or already had the requested values.
     ClassEdited(Box<ClassView>),
-    /// A class was deleted; its last state.
+    /// A class was deleted. Contains the class's last state.
     ClassDeleted(Box<ClassView>),
-    /// A slice was created or updated: its pool afterwards, and the outcomes of its releases and claims. Added in version 7.
+    /// A `KubeSlice` slice was created or updated. Contains the slice's pool after the write, and the outcomes of the
+    /// write's releases and claims. Added in version 7.
     SliceWritten(Box<PoolView>, Vec<Outcome>),
 }
 
 /// Counts of the allocations that expiry has processed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Swept {
-    /// Leases that were announced as expiring soon.
+    /// The number of claim leases that were announced as expiring soon.
     pub expiring: u32,
-    /// Leases that expired.
+    /// The number of claim leases that expired.
     pub expired: u32,
-    /// Blocks whose grace period ended.
+    /// The number of blocks whose grace period ended.
     pub reclaimed: u32,
     /// Whether more allocations are already due.
     pub more: bool,
@@ -129,62 +132,62 @@ pub struct Swept {
 /// rules, conflicting allocations, quotas, and finally pool exhaustion.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Rejection {
-    /// The version is not the active one plus 1.
+    /// The state version to activate is not the active version plus 1.
     VersionRefused {
-        /// The active version.
+        /// The active state version.
         active: u32,
-        /// The requested version.
+        /// The state version that the command tried to activate.
         asked: u32,
     },
-    /// The cluster already has an id.
+    /// The cluster cannot be formed, because it already has an id.
     AlreadyFormed {
-        /// Its id.
+        /// The id that the cluster already has.
         cluster_id: u128,
     },
-    /// Fields that contradict each other or the object they refer to.
+    /// Fields of the request contradict each other, or the object that they refer to.
     InvalidField(Vec<FieldProblem>),
     /// The tenant does not exist, or is not visible to the caller.
     TenantNotFound {
-        /// The name.
+        /// The name of the tenant that was not found.
         tenant: Name,
     },
     /// The pool does not exist, or is not visible to the caller.
     PoolNotFound {
-        /// Its tenant.
+        /// The tenant in which the pool was looked up.
         tenant: Name,
-        /// The name.
+        /// The name of the pool that was not found.
         pool: Name,
     },
-    /// No such claim.
+    /// The claim does not exist.
     ClaimNotFound {
-        /// Its tenant.
+        /// The tenant in which the claim was looked up.
         tenant: Name,
-        /// The name.
+        /// The name of the claim that was not found.
         claim: Name,
-        /// The last allocation of that name, if it is still in the history.
+        /// The last allocation of a claim with this name, if it is still in the history.
         ended: Option<Box<ClaimView>>,
     },
-    /// No allocation in the tenant's space has exactly that block.
+    /// No allocation in the tenant's space has exactly the requested block.
     AllocationNotFound {
-        /// The tenant.
+        /// The tenant in which the allocation was looked up.
         tenant: Name,
-        /// The routing domain.
+        /// The address space (routing domain) in which the allocation was looked up.
         space: Name,
-        /// The block.
+        /// The requested block.
         cidr: Prefix,
     },
-    /// An object with that name exists, and differs from the request.
+    /// An object with the requested name exists, and differs from the request.
     AlreadyExists {
-        /// `tenant` or `pool`.
+        /// The kind of the existing object, such as a tenant or a pool.
         kind: ObjectKind,
-        /// The name.
+        /// The name of the existing object.
         name: Name,
         /// The first field that differs, in the API's spelling.
         field: String,
     },
-    /// A claim with that name exists, and differs from the request.
+    /// A claim with the requested name exists, and differs from the request.
     ClaimMismatch {
-        /// The name.
+        /// The name of the existing claim.
         claim: Name,
         /// The first field that differs, in the API's spelling.
         field: String,
@@ -196,14 +199,14 @@ pub enum Rejection {
         /// The claim's generation, if the claim exists.
         current: Option<u64>,
     },
-    /// The request names a different owner than the claim's, or none.
+    /// The claim has an owner, and the request names a different owner or none.
     NotTheHolder {
-        /// The claim.
+        /// The name of the claim that belongs to another owner.
         claim: Name,
     },
     /// The block is still allocated, not in a grace period, so it cannot be reclaimed.
     NotReleased {
-        /// The allocation.
+        /// The allocation that still has the block.
         held: Box<AllocationView>,
     },
     /// The object's revision differs from the one that the caller expects.
@@ -213,7 +216,7 @@ pub enum Rejection {
         /// The current revision.
         current: u64,
     },
-    /// The family is not the pool's.
+    /// The request's address family differs from the pool's.
     FamilyMismatch {
         /// The offending field.
         field: String,
@@ -222,7 +225,7 @@ pub enum Rejection {
         /// The pool's family.
         pool: Family,
     },
-    /// The length is outside the pool's bounds.
+    /// The requested prefix length is outside the pool's bounds.
     PrefixLengthOutOfBounds {
         /// The offending field.
         field: String,
@@ -237,12 +240,12 @@ pub enum Rejection {
     GatewayNotInSubnet {
         /// The offending field.
         field: String,
-        /// The gateway.
+        /// The gateway address that was refused.
         gateway: Address,
-        /// The subnet.
+        /// The subnet that should contain the gateway.
         subnet: Prefix,
     },
-    /// The pool is for private addresses only (RFC 1918, RFC 4193).
+    /// A block is not private (RFC 1918, RFC 4193), but the pool is for private addresses only.
     NotPrivate {
         /// The offending field.
         field: String,
@@ -253,16 +256,16 @@ pub enum Rejection {
     PoolDraining {
         /// The pool's tenant.
         tenant: Name,
-        /// The pool.
+        /// The name of the draining pool.
         pool: Name,
     },
-    /// A root block overlaps one of the same tenant and space.
+    /// A root pool's CIDR would overlap a CIDR of a root pool in the same tenant and space.
     CidrOverlap {
         /// The requested block.
         cidr: Prefix,
-        /// The existing block.
+        /// The existing CIDR that overlaps the requested block.
         other: Prefix,
-        /// The pool that has it.
+        /// The root pool that has the existing CIDR.
         pool: Name,
     },
     /// The requested block is allocated, wholly or in part.
@@ -272,44 +275,44 @@ pub enum Rejection {
         /// The first conflicting allocation, by address.
         held: Box<AllocationView>,
     },
-    /// The quota would be exceeded.
+    /// The command would exceed a quota.
     QuotaExceeded {
-        /// Which one, in the API's spelling.
+        /// The quota's name in the API, such as `claims` or `ipv4Addresses`.
         quota: String,
-        /// Its limit.
+        /// The quota's limit.
         limit: u128,
         /// The current usage.
         used: u128,
         /// The additional amount requested.
         asked: u128,
     },
-    /// The pool is not empty.
+    /// The pool cannot be deleted, because it is not empty.
     PoolInUse {
-        /// The pool.
+        /// The name of the pool that is not empty.
         pool: Name,
-        /// Its claims, including released ones in their grace period.
+        /// The number of claims in the pool, including released claims in their grace period.
         claims: u64,
-        /// Child pools in it.
+        /// The number of the pool's child pools.
         children: u64,
         /// The first ten holders, by address.
         holders: Vec<AllocationView>,
     },
     /// A CIDR cannot be removed from the pool, because it contains allocations.
     CidrInUse {
-        /// The pool.
+        /// The name of the pool whose CIDR was to be removed.
         pool: Name,
-        /// The block.
+        /// The CIDR that contains allocations.
         cidr: Prefix,
-        /// The first ten holders in it, by address.
+        /// The first ten holders in the CIDR, by address.
         holders: Vec<AllocationView>,
     },
-    /// The tenant has pools or claims.
+    /// The tenant cannot be deleted, because it has pools or claims.
     TenantInUse {
-        /// The tenant.
+        /// The name of the tenant that is not empty.
         tenant: Name,
-        /// Its pools.
+        /// The number of the tenant's pools.
         pools: u64,
-        /// Its claims.
+        /// The number of the tenant's claims.
         claims: u64,
     },
     /// No pool that the caller may see matches the selector.
@@ -317,73 +320,75 @@ pub enum Rejection {
         /// The tenant whose pools were searched.
         tenant: Name,
     },
-    /// No free block of that length.
+    /// The pool has no free block of the requested prefix length.
     PoolExhausted {
         /// The pool's tenant.
         tenant: Name,
-        /// The pool.
+        /// The name of the exhausted pool.
         pool: Name,
         /// The requested prefix length.
         prefix_length: u8,
-        /// Free addresses in total.
+        /// The total number of free addresses in the pool.
         free: Count,
-        /// Length of the largest free block; `None` when nothing is free.
+        /// The prefix length of the pool's largest free block; `None` if nothing is free.
         largest_free_prefix_length: Option<u8>,
-        /// Whether the claim was restricted to ranges. The figures are for the whole pool in either case.
+        /// Whether the claim was restricted to some ranges of the pool. Even then, `free` and
+        /// `largest_free_prefix_length` describe the whole pool.
         within: bool,
-        /// The first of the free addresses that the pool does not choose.
+        /// The first few addresses that are free, but that the pool skips when it chooses an address.
         #[serde(with = "crate::versioned::v5")]
         skipped: Vec<Address>,
         /// A current or former DHCP range in the ranges that were searched.
         #[serde(with = "crate::versioned::v7")]
         dhcp_range: Option<Box<Range>>,
     },
-    /// The live set's epoch is older than the last one accepted for its scope.
+    /// A reconcile's epoch is older than the last epoch that was accepted for its scope.
     EpochStale {
         /// The requested epoch.
         given: u64,
-        /// The last one that was accepted.
+        /// The last epoch that was accepted for the reconcile's scope.
         current: u64,
     },
-    /// A live set would release more blocks than its caller expects.
+    /// A reconcile would release more blocks than its caller expects.
     TooManySuspects {
         /// The number of blocks that would be released.
         count: u64,
-        /// The caller's limit.
+        /// The maximum number of blocks that the caller allowed the reconcile to release.
         limit: u64,
     },
     /// A limit on the size of a command or on the number of objects would be exceeded.
     TooMany {
         /// What there are too many of, in the API's spelling.
         what: String,
-        /// How many there would be.
+        /// The number of items or objects that there would be.
         count: u64,
-        /// How many are allowed.
+        /// The number of items or objects that is allowed.
         limit: u64,
     },
     /// An atomic batch was rejected because of at least one of its operations.
     BatchRefused {
         /// Index of the first rejected operation.
         failed_index: u32,
-        /// Why; one for each operation, `NotApplied` for those that were not at fault.
+        /// One rejection for each operation of the batch. An operation that was not at fault has `NotApplied`.
         reasons: Vec<Rejection>,
     },
     /// The operation was not at fault, but its atomic batch was rejected.
     NotApplied,
     /// The operation is valid by itself, but conflicts with earlier operations of its atomic batch. Added in version 2.
     NotTogether(Clash),
-    /// There is no such token or binding. This variant and the following ones were added in version 3.
+    /// There is no token or binding with the requested name. This variant and the following variants were added in
+    /// version 3.
     CredentialNotFound {
-        /// Token or binding.
+        /// Whether a token or a binding was looked up.
         kind: CredentialKind,
-        /// The name.
+        /// The name of the token or binding that was not found.
         name: Name,
     },
     /// The command's credential was revoked before the command was applied.
     CredentialInvalid,
-    /// The command's credential does not authorize it.
+    /// The command's credential does not authorize the command.
     NotPermitted {
-        /// The least privileged role that would.
+        /// The least privileged role that would authorize the command.
         role: Role,
         /// The tenant in which the role is needed; `None` for all tenants.
         tenant: Option<Name>,
@@ -392,52 +397,53 @@ pub enum Rejection {
     PoolClosed {
         /// The pool's tenant.
         tenant: Name,
-        /// The pool.
+        /// The name of the closed pool.
         pool: Name,
     },
     /// The memory alarm is on, and the command would grow the state.
     MemoryFull {
-        /// The memory of the state.
+        /// The memory that the state uses.
         used_bytes: u64,
         /// The memory at which the alarm begins.
         limit_bytes: u64,
     },
-    /// A change of the plan is not possible.
+    /// A change of the address plan is not possible, because of this obstacle.
     PlanBlocked(Box<Obstacle>),
-    /// The name is an alias, which does not serve this request.
+    /// The request uses an alias (a pool's former name) where an alias is not accepted.
     PoolIsAlias {
-        /// The name.
+        /// The alias that the request used.
         alias: Name,
-        /// The pools that have its addresses.
+        /// The pools that have the addresses of the alias's former pool.
         pools: Vec<Name>,
-        /// The request was to give that name to a pool.
+        /// Whether the request tried to give the alias to a pool as its new name.
         is_new_name: bool,
     },
     /// A rule of classes forbids the command.
     Class(ClassRefusal),
     /// A pool cannot be deleted while DHCP clients may lease its addresses. Added in version 6.
     PoolHasDhcpRange {
-        /// The pool.
+        /// The name of the pool that was to be deleted.
         pool: Name,
-        /// One of its current or former ranges.
+        /// A current or former DHCP range of the pool.
         range: Range,
     },
     /// The caller's role is limited to pools, and does not allow the command.
     PoolLimit(Box<PoolLimitRefusal>),
-    /// Another pool of the domain has the VLAN ID. This variant and the next were added in version 7.
+    /// Another pool in the same layer 2 domain has the requested VLAN ID. This variant and the next were added in
+    /// version 7.
     VlanTaken {
-        /// The ID.
+        /// The requested VLAN ID.
         vlan: u16,
         /// The layer 2 domain.
         domain: Name,
-        /// The pool that has the ID.
+        /// The pool that already has the VLAN ID.
         pool: Name,
     },
-    /// No VLAN ID of the ranges is free.
+    /// All VLAN IDs are taken in the ranges from which the pool chooses its ID.
     VlansExhausted {
         /// The layer 2 domain.
         domain: Name,
-        /// The ranges.
+        /// The ranges of VLAN IDs that were searched.
         ranges: Vec<VlanRange>,
     },
 }
@@ -448,7 +454,7 @@ impl From<ClassRefusal> for Rejection {
     }
 }
 
-/// A conflict between the operations of one atomic batch. The figures describe the state before the batch.
+/// A conflict between the operations of one atomic batch. Any counts in it describe the state before the batch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Clash {
     /// Two operations allocate overlapping blocks.
@@ -457,36 +463,36 @@ pub enum Clash {
         cidr: Prefix,
         /// The block that the earlier operation allocated.
         taken: Prefix,
-        /// The claim that allocated it, if any.
+        /// The claim that holds the block `taken`, if a claim holds it.
         claim: Option<Name>,
     },
     /// Two different claims have the same name.
     Claim {
-        /// The name.
+        /// The name that both claims have.
         claim: Name,
         /// The first field that differs, in the API's spelling.
         field: String,
     },
     /// Two operations release the same claim.
     Release {
-        /// The tenant.
+        /// The tenant of the claim that is released twice.
         tenant: Name,
-        /// The claim.
+        /// The name of the claim that is released twice.
         claim: Name,
     },
-    /// The pool has enough free space for only some of the claims.
+    /// The pool has enough free space for only some of the batch's claims.
     Room {
         /// The pool's tenant.
         tenant: Name,
-        /// The pool.
+        /// The name of the pool that has too little free space.
         pool: Name,
         /// The requested prefix length.
         prefix_length: u8,
         /// The number of claims in the batch that need a block from this pool.
         claims: u32,
-        /// Free addresses in total.
+        /// The total number of free addresses in the pool before the batch.
         free: Count,
-        /// Length of the largest free block; `None` when nothing is free.
+        /// The prefix length of the pool's largest free block before the batch; `None` if nothing was free.
         largest_free_prefix_length: Option<u8>,
     },
 }
@@ -509,8 +515,8 @@ pub enum ObjectKind {
 pub struct FieldProblem {
     /// The field in the API's spelling: `cidrs[1]`, `exclude[0]`.
     pub field: String,
-    /// The problem, as a clause.
+    /// What is wrong with the field, as a clause for the error message.
     pub problem: String,
-    /// The allowed values, as a clause.
+    /// Which values the field allows, as a clause for the error message.
     pub allowed: String,
 }

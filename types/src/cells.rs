@@ -8,7 +8,7 @@ use super::name::Name;
 use super::prefix::Prefix;
 use super::view::{Phase, ReservedAs};
 
-/// A grid has at most 2^8 cells.
+/// The maximum number of bits that select a cell: a grid has at most 2^8 cells.
 pub const GRID_BITS_MAX: u8 = 8;
 
 /// The cells of one CIDR inside a pool.
@@ -20,59 +20,61 @@ pub struct GridView {
     pub prefix_length: u8,
     /// The cells, by address.
     pub cells: Vec<CellView>,
-    /// The tenant's descendant pools that cover at least one cell, by address, parents first.
+    /// The CIDR and name of each of the tenant's descendant pools that covers at least one cell. Sorted by address,
+    /// parents first.
     pub pools: Vec<(Prefix, Name)>,
 }
 
 /// One cell of a grid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CellView {
-    /// Its addresses.
+    /// The addresses that the cell covers.
     pub cidr: Prefix,
     /// The tenant's innermost pool that contains the cell.
     pub pool: Name,
-    /// What that pool has there.
+    /// What the innermost pool has in this cell.
     pub content: CellContent,
 }
 
 /// What a pool has in a cell.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CellContent {
-    /// Nothing.
+    /// The whole cell is free.
     Free,
     /// One claim covers the cell.
     Claim {
         /// The claim's whole block.
         block: Prefix,
-        /// Its name, unless it belongs to another tenant.
+        /// The claim's name; `None` if the claim belongs to another tenant.
         name: Option<Name>,
-        /// The phase of its allocation.
+        /// The phase of the claim's allocation.
         phase: Phase,
         /// Whether the claim is a reservation.
         reservation: bool,
     },
     /// The pool's settings reserve a block that covers the cell.
     Excluded {
-        /// The whole block.
+        /// The whole reserved block, which may be larger than the cell.
         block: Prefix,
-        /// Why it is reserved.
+        /// Why the block is reserved.
         reason: Arc<str>,
         /// The kind of the reservation.
         reserved_as: ReservedAs,
     },
     /// Another tenant's child pool with this block covers the cell.
     ForeignPool(Prefix),
-    /// Allocations or child pools that are smaller than the cell.
+    /// The cell contains allocations or child pools that are smaller than the cell.
     Mixed(CellUsage),
 }
 
-/// Address counts of a cell. A child pool of the same tenant counts with what is used inside it.
+/// The address counts of a cell. For a child pool of the same tenant, only the addresses that are used inside that pool
+/// count as used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CellUsage {
-    /// Addresses that are not free.
+    /// The number of addresses in the cell that are not free.
     pub used: Count,
     /// The part of `used` that the pools' settings reserve.
     pub excluded: Count,
-    /// The cell is too fragmented to count within the work limit, so the counts are estimates.
+    /// Whether the counts are estimates, because the cell is too fragmented to count within the work limit.
     pub approximate: bool,
 }

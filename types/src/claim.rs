@@ -19,11 +19,11 @@ pub const RANGES_PER_CLAIM_MAX: usize = 16;
 /// How a claim chooses its pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClaimFrom {
-    /// By name.
+    /// The claim names its pool.
     Pool(PoolRef),
-    /// The first matching pool that can satisfy the claim.
+    /// The claim uses the first pool that matches the selector and can satisfy the claim.
     Selector(Box<PoolSelector>),
-    /// The pool that a class has for a scope. Added in version 4.
+    /// The claim names a class and a scope, and uses the class's pool for that scope. Added in version 4.
     Class(Box<ClassChoice>),
 }
 
@@ -32,117 +32,125 @@ pub enum ClaimFrom {
 pub struct ClassChoice {
     /// The class; `None` for the default class of the claim's family. A stored claim always has the name.
     pub name: Option<Name>,
-    /// Where the block is used: a value for each role, such as `location`.
+    /// Where the block is used: a value for each scope role, such as `location=fra`.
     pub scope: Labels,
-    /// The claim holds the class's whole carved pool for the scope, instead of a block.
+    /// Whether the claim holds the class's whole carved pool for the scope, instead of a block in that pool.
     pub range: bool,
-    /// With `cidr`: the pool to use, even if it no longer offers the class. This restores an exported claim, and is not
-    /// stored.
+    /// For a claim with a `cidr`: the pool to allocate from, even if that pool no longer offers the class. This field
+    /// serves to restore an exported claim, and is not stored.
     pub pool: Option<Name>,
 }
 
 /// The specification of a claim.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimSpec {
-    /// The tenant that will own it.
+    /// The tenant that will own the claim.
     pub tenant: Name,
-    /// Its name: the idempotency key.
+    /// The claim's name, which is also the idempotency key of the request.
     pub name: Name,
     /// The pool to allocate from.
     pub from: ClaimFrom,
-    /// Whether this is a reservation, which sets its block aside. It is exempt from the pool's prefix length limits,
-    /// counts as reserved, and has no grace period.
+    /// Whether the claim is a reservation, which takes its block out of use. A reservation is exempt from the pool's
+    /// prefix length limits, counts as reserved, and has no grace period.
     pub reservation: bool,
     /// The requested prefix length. The pool's default applies if neither this nor `cidr` is set.
     pub prefix_length: Option<u8>,
-    /// Exactly this block.
+    /// The exact block to allocate. If `None`, the pool chooses a block.
     pub cidr: Option<Prefix>,
     /// The block must lie within the union of these ranges. If empty, it may lie anywhere.
     pub within: Vec<Range>,
     /// If set, the pool must have this family.
     pub family: Option<Family>,
-    /// The holder's owner key.
+    /// The claim's owner: an optional string that groups claims, such as `worker-1/pod-1`.
     pub owner: Option<Owner>,
-    /// Its lease and grace period.
+    /// The claim's lease and grace period.
     pub lifecycle: ClaimLifecycle,
-    /// Its labels.
+    /// The claim's labels.
     pub labels: Labels,
-    /// Its annotations.
+    /// The claim's annotations.
     pub annotations: Labels,
-    /// Its description.
+    /// The claim's description.
     pub description: Box<str>,
-    /// The request explicitly says that this is not a reservation. A retry that sets neither flag matches both kinds.
+    /// Whether the request explicitly says that the claim is not a reservation. A retry that sets neither `ordinary`
+    /// nor `reservation` matches an existing claim of either kind.
     #[serde(with = "crate::versioned::v2")]
     pub ordinary: bool,
-    /// Allocates from a host's own child pools of the pool.
+    /// If set, the block comes from child pools of the named pool that belong to one host.
     #[serde(with = "crate::versioned::v3")]
     pub node_block: Option<Box<NodeBlock>>,
-    /// The holder is using `cidr` now: the only kind of claim that a closed pool accepts.
+    /// Whether this is a recovery claim, which records that its holder already uses `cidr`. A closed pool accepts no
+    /// other kind of claim.
     #[serde(with = "crate::versioned::v4")]
     pub recovery: bool,
-    /// The block to allocate if it is free. Otherwise the claim gets the next free one after it. It is not stored.
+    /// The block to allocate if it is free. Otherwise the claim gets the next free block after it. This field is not
+    /// stored.
     #[serde(with = "crate::versioned::v4")]
     pub preferred: Option<Prefix>,
-    /// The prefix length from which `cidr` has grown, as in an import. Requests for that length then match the claim.
+    /// For a claim whose `cidr` has grown, as in an import: the prefix length before the growth. Requests for that
+    /// length then match the claim.
     #[serde(with = "crate::versioned::v4")]
     pub grown_from: Option<u8>,
-    /// For an import: the holder has `cidr` already, so the pool records it even against its policy. It is not stored.
+    /// For an import: the status of the exported claim. Its holder already has `cidr`, so the pool records the claim
+    /// even against its policy. This field is not stored.
     #[serde(with = "crate::versioned::v5")]
     pub exported: Option<Box<ExportedStatus>>,
-    /// The program that manages it. If a request names none, the claim's [legacy keys](crate::legacy) may.
+    /// The program that manages the claim. If a request names no manager, the claim's [legacy keys](crate::legacy) may
+    /// name one.
     #[serde(with = "crate::versioned::v6")]
     pub manager: Option<Manager>,
-    /// Whether it holds an address that its pool gives to nobody else.
+    /// Whether, and why, the claim may hold an address that its pool gives to no ordinary claim, such as the gateway.
     #[serde(with = "crate::versioned::v6")]
     pub placement: Placement,
-    /// With `exported`: what else the export says about the claim.
+    /// Further facts from an export about the claim. Used together with `exported`.
     #[serde(with = "crate::versioned::v6")]
     pub exported_marks: ExportedMarks,
 }
 
-/// Why a claim may hold an address that its pool reserves. Only an operator of the pool's tenant can say so.
+/// Why a claim may hold an address that its pool reserves. Only an operator of the pool's tenant may request a
+/// placement other than `Ordinary`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Placement {
-    /// Its holder is the router at a gateway or next hop.
+    /// The claim's holder is the router at a gateway or next hop.
     Router,
-    /// Its holder is a fixed host in a DHCP range, and no other client leases the address.
+    /// The claim's holder is a fixed host in a DHCP range, and no other client leases the address.
     InDhcpRange,
-    /// It may not.
+    /// The claim may not hold an address that its pool reserves.
     #[default]
     Ordinary,
 }
 
-/// What an exported claim has been through. An export of 0.4.0 or earlier states none of it.
+/// Facts about an exported claim's history, such as a move. An export of 0.4.0 or earlier has none of these fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExportedMarks {
-    /// Whether this is a block that its claim has moved from.
+    /// Whether the exported block is the old block of a claim that has moved.
     pub moved: Option<bool>,
-    /// Whether an inserted pool has taken it in.
+    /// Whether a pool that was inserted into the address plan has taken over the claim from its original pool.
     pub taken_in: Option<bool>,
-    /// The selector that chose its pool. A restored claim states it too.
+    /// The selector that chose the claim's pool. A request that restores a released claim also sets this field.
     pub selector: Option<Box<PoolSelector>>,
 }
 
 /// The lifecycle of an exported claim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExportedStatus {
-    /// Its phase.
+    /// The exported claim's phase.
     pub phase: Phase,
-    /// The wall time at which its lease or grace period ends; `None` if it has no lease, or is retained.
+    /// The wall time at which the exported claim's lease or grace period ends; `None` if the claim has no lease, or is
+    /// retained.
     pub ends_at_ms: Option<u64>,
 }
 
-/// Per-host blocks: child pools that belong to one host. A claim that finds them all full creates another, and an empty
-/// one is returned to the parent.
+/// The settings of per-host blocks: child pools that belong to one host. A claim that finds all of its host's blocks
+/// full creates another block, and an empty block is returned to the parent pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeBlock {
-    /// The host.
+    /// The host to which the blocks belong.
     pub node: Name,
     /// The prefix length of each block.
     pub prefix_length: u8,
     /// The host's maximum number of blocks, at most [`NodeBlock::BLOCKS_MAX`].
     pub blocks_max: u16,
-    /// How long an empty block stays before it is returned.
+    /// How long a host keeps an empty block before the block is returned to the parent pool.
     pub keep_empty_seconds: u32,
 }
 
@@ -156,7 +164,7 @@ impl NodeBlock {
 pub struct ClaimRelease {
     /// The claim's tenant.
     pub tenant: Name,
-    /// The claim.
+    /// The name of the claim to release.
     pub name: Name,
     /// If set, only the allocation with this generation is released.
     pub generation: Option<u64>,
@@ -167,9 +175,9 @@ pub struct ClaimRelease {
 pub struct ClaimConfirm {
     /// The claim's tenant.
     pub tenant: Name,
-    /// The claim.
+    /// The name of the claim to confirm.
     pub name: Name,
-    /// Must be the claim's owner, if it has one.
+    /// The owner that the caller states. If the claim has an owner, the two must be equal.
     pub owner: Option<Owner>,
     /// If set, the claim must have this generation.
     pub generation: Option<u64>,
@@ -180,13 +188,13 @@ pub struct ClaimConfirm {
 pub struct ClaimRenew {
     /// The claim's tenant.
     pub tenant: Name,
-    /// The claim.
+    /// The name of the claim to renew.
     pub name: Name,
-    /// Must be the claim's owner, if it has one.
+    /// The owner that the caller states. If the claim has an owner, the two must be equal.
     pub owner: Option<Owner>,
     /// If set, the claim must have this generation.
     pub generation: Option<u64>,
-    /// The new length of the lease; unchanged if absent.
+    /// The new duration of the claim's lease; `None` keeps the current duration.
     pub ttl_seconds: Option<u32>,
 }
 
@@ -195,7 +203,7 @@ pub struct ClaimRenew {
 pub struct ClaimGrow {
     /// The claim's tenant.
     pub tenant: Name,
-    /// The claim.
+    /// The name of the claim whose block grows.
     pub name: Name,
     /// The claim's current generation.
     pub generation: u64,
@@ -208,7 +216,7 @@ pub struct ClaimGrow {
 pub struct ClaimHandover {
     /// The claim's tenant.
     pub tenant: Name,
-    /// The claim.
+    /// The name of the claim to hand over.
     pub name: Name,
     /// The claim's current generation.
     pub generation: u64,
@@ -221,13 +229,14 @@ pub struct ClaimHandover {
 pub struct ClaimRename {
     /// The claim's tenant.
     pub tenant: Name,
-    /// The claim.
+    /// The claim's current name.
     pub name: Name,
     /// The claim's current generation.
     pub generation: u64,
     /// The new name.
     pub new_name: Name,
-    /// The claim's Terraform marker, with which the state that manages it identifies itself.
+    /// The claim's annotation `terraform.ipamd/marker`, which identifies the Terraform state that manages the claim. A
+    /// claim that has a marker is renamed only if the request repeats it.
     pub marker: Option<Box<str>>,
 }
 
@@ -236,7 +245,7 @@ pub struct ClaimRename {
 pub struct ClaimMove {
     /// The claim's tenant.
     pub tenant: Name,
-    /// The claim.
+    /// The name of the claim to move.
     pub name: Name,
     /// The claim's current generation.
     pub generation: u64,
@@ -251,16 +260,16 @@ pub struct ClaimMove {
 pub struct AllocationReclaim {
     /// The tenant of the block's pool.
     pub tenant: Name,
-    /// The routing domain.
+    /// The address space (routing domain) of the block.
     pub space: Name,
-    /// The block.
+    /// The released block to free.
     pub cidr: Prefix,
     /// The generation of the released allocation.
     pub generation: u64,
 }
 
 impl ClaimSpec {
-    /// The pool that it names, if it names one.
+    /// The pool that the claim names; `None` if it uses a selector or a class.
     pub fn pool(&self) -> Option<&PoolRef> {
         match &self.from {
             ClaimFrom::Pool(pool) => Some(pool),
@@ -268,7 +277,7 @@ impl ClaimSpec {
         }
     }
 
-    /// The class that it requests, if it requests one.
+    /// The class and scope that the claim requests; `None` if it names a pool or uses a selector.
     pub fn class(&self) -> Option<&ClassChoice> {
         match &self.from {
             ClaimFrom::Class(choice) => Some(choice),
@@ -276,12 +285,12 @@ impl ClaimSpec {
         }
     }
 
-    /// Whether it holds a carved pool instead of a block.
+    /// Whether the claim holds a class's whole carved pool instead of a block.
     pub fn is_range(&self) -> bool {
         self.class().is_some_and(|class| class.range)
     }
 
-    /// A claim with defaults for everything but its pool.
+    /// Creates the specification of a claim from `pool`, with defaults for all optional fields.
     pub fn new(tenant: Name, name: Name, pool: PoolRef) -> Self {
         Self {
             tenant,

@@ -13,58 +13,61 @@ use super::prefix::{Family, Prefix};
 
 /// Maximum number of classes per tenant.
 pub const CLASSES_MAX: u64 = 1_000;
-/// Maximum number of classes above a class.
+/// Maximum number of ancestors of a class.
 pub const CLASS_ANCESTORS_MAX: usize = 8;
 /// Maximum number of pools that offer one class.
 pub const OFFERING_POOLS_MAX: u64 = 1_000;
 /// Maximum number of classes that one pool offers.
 pub const POOL_CLASSES_MAX: usize = 64;
-/// Maximum number of roles in a scope, and in a chain of classes.
+/// Maximum number of scope roles (keys such as `location`) in a scope, and in a class together with its ancestors.
 pub const ROLES_MAX: usize = 16;
-/// Longest value of a role, in bytes.
+/// Maximum length of a scope role's value, such as `fra` in `location=fra`, in bytes.
 pub const SCOPE_VALUE_BYTES_MAX: usize = 512;
-/// The role in `poolPer` that stands for the tenant itself. No scope has a value for it.
+/// The scope role that stands for the tenant itself in a class's `poolPer`. No claim's scope has a value for this role.
 pub const ROLE_TENANT: &str = "project";
 
 /// The specification of a class.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClassSpec {
-    /// The tenant that will own it.
+    /// The tenant that will own the class.
     pub tenant: Name,
-    /// Its name.
+    /// The class's name.
     pub name: Name,
-    /// The family of its blocks.
+    /// The address family of the class's blocks.
     pub family: Family,
-    /// The class whose carved pools it allocates from. Without one, it allocates from the pools that offer it.
+    /// The parent class, from whose carved pools this class allocates. A class without a parent allocates from the
+    /// pools that offer it.
     pub parent: Option<Name>,
-    /// It has one carved pool for each combination of values of these roles and those of its ancestors.
+    /// The scope roles, such as `location`, by which pools are carved. The class has one carved pool for each
+    /// combination of values of these roles and its ancestors' roles.
     pub pool_per: Vec<Name>,
-    /// Roles that a claim must state. Each must be in `pool_per` of the class or an ancestor.
+    /// Scope roles for which a claim must give a value. Each must be in `pool_per` of the class or an ancestor.
     pub unique_within: Vec<Name>,
     /// The minimum prefix length (largest block) that a claim may request.
     pub min_prefix_length: Option<u8>,
     /// The maximum prefix length (smallest block) that a claim may request.
     pub max_prefix_length: Option<u8>,
-    /// The prefix length of its carved pools, and of a claim that requests none.
+    /// The prefix length of the class's carved pools, and of a claim that requests no length.
     pub default_prefix_length: Option<u8>,
-    /// What each new carved pool reserves.
+    /// The blocks that each new carved pool reserves at its start and end.
     pub reservations: Option<EndReservations>,
-    /// The reclaim policy of a new claim that sets none. Default: the pool's.
+    /// The reclaim policy of a new claim that sets none. If `None`, the pool's policy applies.
     pub reclaim_policy: Option<ReclaimPolicy>,
-    /// How long a block that was released under `Retain` is kept. Default: until it is reclaimed.
+    /// How long a block that was released under the policy `Retain` is kept. If `None`, the block is kept until it is
+    /// reclaimed.
     pub retention_seconds: Option<u32>,
-    /// Whether it serves claims that name only a family.
+    /// Whether this is a default class, which serves claims that name only an address family.
     pub is_default: bool,
-    /// Its labels.
+    /// The class's labels.
     pub labels: Labels,
-    /// Its annotations.
+    /// The class's annotations.
     pub annotations: Labels,
-    /// Its description.
+    /// The class's description.
     pub description: Box<str>,
 }
 
 impl ClassSpec {
-    /// A class with defaults for everything but its family.
+    /// Creates the specification of a class, with defaults for all optional fields.
     pub fn new(tenant: Name, name: Name, family: Family) -> Self {
         Self {
             tenant,
@@ -94,7 +97,8 @@ impl ClassSpec {
         )
     }
 
-    /// The effective default prefix length: the stated one, or else the only one that the bounds allow.
+    /// The effective default prefix length: `default_prefix_length`, or else the only length that the bounds allow.
+    /// `None` if the bounds allow several and there is no default.
     pub fn length(&self) -> Option<u8> {
         let (min, max) = self.bounds();
         self.default_prefix_length.or((min == max).then_some(min))
@@ -106,26 +110,28 @@ impl ClassSpec {
 pub struct ClassEdit {
     /// The class's tenant.
     pub tenant: Name,
-    /// The class.
+    /// The name of the class to edit.
     pub class: Name,
     /// If set, the edit is rejected unless the class has this revision.
     pub if_revision: Option<u64>,
-    /// What changes, in order.
+    /// The changes to apply, in order.
     pub changes: Vec<ClassChange>,
 }
 
-/// One field of a class.
+/// A change to one field of a class.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClassChange {
-    /// Immutable.
+    /// The class's name cannot be edited. An edit may repeat the current value; any other value is refused.
     Name(Option<Name>),
-    /// Immutable.
+    /// The address family cannot be edited. An edit may repeat the current value; any other value is refused.
     Family(Option<Family>),
-    /// Immutable.
+    /// The parent class cannot be edited. An edit may repeat the current value; any other value is refused.
     Parent(Option<Name>),
-    /// Immutable.
+    /// The scope roles in `pool_per` cannot be edited. An edit may repeat the current value; any other value is
+    /// refused.
     PoolPer(Vec<Name>),
-    /// Immutable.
+    /// The scope roles in `unique_within` cannot be edited. An edit may repeat the current value; any other value is
+    /// refused.
     UniqueWithin(Vec<Name>),
     /// The minimum prefix length.
     MinPrefixLength(Option<u8>),
@@ -133,92 +139,92 @@ pub enum ClassChange {
     MaxPrefixLength(Option<u8>),
     /// The default prefix length.
     DefaultPrefixLength(Option<u8>),
-    /// What pools reserve that are carved from now on.
+    /// Changes the blocks that new carved pools reserve. Existing pools keep their reservations.
     Reservations(Option<Vec<ReservationsChange>>),
-    /// The reclaim policy of claims that are created from now on.
+    /// Sets the reclaim policy for claims that are created after the edit.
     ReclaimPolicy(Option<ReclaimPolicy>),
-    /// How long blocks are retained that are released from now on.
+    /// Sets the retention time for blocks that are released after the edit.
     RetentionSeconds(Option<u32>),
-    /// Whether it is a default class.
+    /// Sets whether the class is a default class, which serves claims that name only an address family.
     IsDefault(bool),
-    /// Its labels.
+    /// Changes the class's labels.
     Labels(LabelsChange),
-    /// Its annotations.
+    /// Changes the class's annotations.
     Annotations(LabelsChange),
-    /// Its description.
+    /// Replaces the class's description.
     Description(Box<str>),
 }
 
-/// A class.
+/// A class, as queries return it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClassView {
-    /// Its specification.
+    /// The class's specification.
     pub spec: ClassSpec,
-    /// The roles that a claim for a block must state, sorted.
+    /// The scope roles for which a claim for a block of this class must give a value, sorted.
     pub required_roles: Vec<Name>,
-    /// The number of pools that offer the top class of its chain.
+    /// The number of pools that offer the class's topmost ancestor, or the class itself if it has no parent.
     pub offering_pools: u64,
-    /// The number of its carved pools.
+    /// The number of the class's carved pools.
     pub carved_pools: u64,
-    /// The number of its claims, including released ones whose blocks are kept.
+    /// The number of the class's claims, including released claims whose blocks are still kept.
     pub claims: u64,
-    /// The revision at which it was created or last edited.
+    /// The revision at which the class was created or last edited.
     pub revision: u64,
-    /// The revision at which it was created.
+    /// The revision at which the class was created.
     pub created_revision: u64,
-    /// When it was created.
+    /// When the class was created.
     pub created_at_ms: u64,
-    /// When it was last edited.
+    /// When the class was last edited.
     pub updated_at_ms: u64,
 }
 
 /// Why a command that involves a class was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClassRefusal {
-    /// No such class.
+    /// The class does not exist.
     NotFound {
-        /// Its tenant.
+        /// The tenant in which the class was looked up.
         tenant: Name,
-        /// The name.
+        /// The name of the class that was not found.
         class: Name,
     },
-    /// A class of that name exists, and differs from the request.
+    /// A class with the requested name exists, and differs from the request.
     Exists {
-        /// The name.
+        /// The name of the existing class.
         class: Name,
         /// The first field that differs, in the API's spelling.
         field: Box<str>,
     },
-    /// The class cannot be deleted.
+    /// The class cannot be deleted, because it has child classes, carved pools or claims.
     InUse {
-        /// The class.
+        /// The name of the class that is in use.
         class: Name,
-        /// The classes that have it as their parent.
+        /// The number of classes that have this class as their parent.
         classes: u64,
-        /// Its carved pools.
+        /// The number of the class's carved pools.
         pools: u64,
-        /// Its claims, including released ones whose blocks are kept.
+        /// The number of the class's claims, including released claims whose blocks are still kept.
         claims: u64,
     },
-    /// The tenant has no default class of that family.
+    /// The claim names no class, and the tenant has no default class for the claim's address family.
     NoDefault {
-        /// The tenant.
+        /// The tenant that lacks a default class.
         tenant: Name,
-        /// The family.
+        /// The address family that the claim requested.
         family: Family,
     },
-    /// The claim's family is not the class's.
+    /// The claim's address family differs from the class's.
     Family {
-        /// The class.
+        /// The class that the claim requested.
         class: Name,
         /// The requested family.
         asked: Family,
         /// The class's family.
         family: Family,
     },
-    /// The length is outside the class's bounds.
+    /// The requested prefix length is outside the class's bounds.
     Length {
-        /// The class.
+        /// The class that the claim requested.
         class: Name,
         /// The requested length; `None` if there is none and the class has no default.
         asked: Option<u8>,
@@ -227,32 +233,33 @@ pub enum ClassRefusal {
         /// The maximum prefix length.
         max: u8,
     },
-    /// The claim's scope lacks roles that the class needs.
+    /// The claim's scope lacks values for scope roles that the class needs.
     RolesMissing {
-        /// The class.
+        /// The class that the claim requested.
         class: Name,
-        /// The missing roles, sorted.
+        /// The scope roles for which the claim gives no value, sorted.
         roles: Vec<Name>,
     },
     /// No pool offers the class for the claim's scope.
     NoPool {
-        /// The top class of the chain.
+        /// The class that no pool offers: the topmost ancestor of the requested class, or that class itself if it has
+        /// no parent.
         class: Name,
         /// The claim's scope.
         scope: Labels,
     },
-    /// A range claim holds the pool.
+    /// The command is refused because a range claim, which holds a whole carved pool, holds this pool.
     RangeHeld {
-        /// The pool.
+        /// The carved pool that the range claim holds.
         pool: Name,
-        /// The claim.
+        /// The name of the range claim.
         claim: Name,
     },
     /// A block is retained under the claim's name, and does not fit the request.
     Retained {
-        /// The claim.
+        /// The name of the claim for which the block is retained.
         claim: Name,
-        /// The block.
+        /// The retained block.
         cidr: Prefix,
         /// The first field that differs, in the API's spelling.
         field: Box<str>,

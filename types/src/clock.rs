@@ -9,39 +9,41 @@ use serde::{Deserialize, Serialize};
 
 /// How far an event's timestamp may exceed what the log clock allows without counting as wrong.
 const TIMESTAMP_TOLERANCE_MS: u64 = 2_000;
-/// The tolerance grows by the event's age divided by this, since monotonic clocks drift by up to 200 ppm.
+/// The timestamp tolerance grows by an event's age divided by this number, since monotonic clocks drift by up to 200
+/// ppm.
 const CLOCK_DRIFT_DIVISOR: u64 = 5_000;
-/// A timestamp that is off by no more than this counts as certain.
+/// The largest possible error at which a corrected timestamp still counts as certain.
 const TRUSTED_TIMESTAMP_ERROR_MAX_MS: u64 = 1_000;
 
-/// One moment on both clocks.
+/// One moment, as both a wall time and a log clock time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Instant {
-    /// Wall time.
+    /// The wall time, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
-    /// The log's clock.
+    /// The time on the log clock, in milliseconds.
     pub now_ms: u64,
 }
 
 /// A correction of wall time. It is stored so that an archive can correct the events that it copied earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Correction {
-    /// When it was made, in corrected wall time.
+    /// When the correction was made, in corrected wall time.
     pub at: Instant,
     /// By how much wall time was set back.
     pub step_ms: u64,
     /// The last instant with a correct timestamp, if one is known.
     pub anchor: Option<Instant>,
-    /// The first revision that it redates; 0 if all retained events had wrong timestamps.
+    /// The first revision whose timestamp is corrected; 0 if all retained events had wrong timestamps.
     pub first_revision: u64,
-    /// The first revision that is dated by counting back from now.
+    /// The first revision that is dated exactly, by counting back from the time of the correction.
     pub exact_revision: u64,
-    /// The last revision that it redates.
+    /// The last revision whose timestamp is corrected.
     pub last_revision: u64,
 }
 
 impl Instant {
-    /// The wall time at another log clock time, assuming that there was a leader throughout.
+    /// Returns the wall time at the log clock time `now_ms`, counting from this instant and assuming that there was a
+    /// leader throughout.
     pub fn extrapolated_wall_ms(self, now_ms: u64) -> u64 {
         let ahead = self.wall_ms.saturating_add(now_ms);
         ahead.saturating_sub(self.now_ms)
@@ -49,7 +51,8 @@ impl Instant {
 }
 
 impl Correction {
-    /// The right wall time of an event that happened before the correction and was dated `event`.
+    /// Returns the corrected wall time of the event at `revision`, which happened before the correction and has the
+    /// timestamps `event`.
     pub fn redate(&self, revision: u64, event: Instant) -> u64 {
         if !(self.first_revision..=self.last_revision).contains(&revision) {
             return event.wall_ms;
@@ -68,14 +71,15 @@ impl Correction {
         }
     }
 
-    /// The time without a leader between the anchor and the correction. Redated events may be early by that much.
+    /// Returns the time without a leader between the last correct timestamp (`anchor`) and the correction. Corrected
+    /// timestamps may be early by that much. `None` if no correct timestamp is known.
     pub fn uncertainty_ms(&self) -> Option<u64> {
         let anchor = self.anchor?;
         let latest = self.at.extrapolated_wall_ms(anchor.now_ms);
         Some(latest.saturating_sub(anchor.wall_ms))
     }
 
-    /// Whether it has left the dates of the events around a time uncertain.
+    /// Whether this correction has left the timestamps of the events around `at_ms` uncertain.
     pub fn is_uncertain_at(&self, at_ms: u64) -> bool {
         let from_ms = self.anchor.map_or(0, |anchor| anchor.wall_ms);
         self.first_revision < self.exact_revision
@@ -85,7 +89,7 @@ impl Correction {
                 .is_none_or(|ms| ms > TRUSTED_TIMESTAMP_ERROR_MAX_MS)
     }
 
-    /// By how much a moment is dated later than it can have been.
+    /// Returns by how much the wall time of `moment` exceeds the latest wall time that its log clock time allows.
     pub fn timestamp_excess_ms(&self, moment: Instant) -> u64 {
         let latest = self.at.extrapolated_wall_ms(moment.now_ms);
         moment.wall_ms.saturating_sub(latest)

@@ -44,12 +44,12 @@ pub const BATCH_OPERATIONS_MAX: usize = 1_000;
 /// Maximum number of allocations that one [`Command::Expire`] processes.
 pub const EXPIRE_HOLDS_MAX: u32 = 1_000;
 
-/// The position of an entry in the log: the leadership that appended it, and its index.
+/// The position of an entry in the Raft log: the term and leader that appended the entry, and its index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
     /// Term of the leader that appended the entry.
     pub term: u64,
-    /// Id of that leader.
+    /// The node id of the leader that appended the entry.
     pub node: u64,
     /// Index in the log.
     pub index: u64,
@@ -69,9 +69,9 @@ pub struct Entry {
 pub struct Stamp {
     /// Term of the leadership for which the entry was stamped.
     pub clock_term: u64,
-    /// The leader of that term.
+    /// The node id of the leader of `clock_term`.
     pub clock_node: u64,
-    /// Milliseconds since that leader's election, by its monotonic clock.
+    /// Milliseconds since the stamping leader's election, by its monotonic clock.
     pub mono_ms: u64,
     /// Wall time in milliseconds since the Unix epoch: the lower median of a quorum's clocks. `None` if no quorum of
     /// readings was available.
@@ -81,9 +81,9 @@ pub struct Stamp {
 /// A command with its sender.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
-    /// The subject that sent it; empty while access control is off.
+    /// The authenticated subject that sent the command; empty while access control is off.
     pub actor: Box<str>,
-    /// Where it came from, such as the client's address; may be empty.
+    /// Where the command came from, such as the client's address; may be empty.
     pub source: Box<str>,
     /// The command.
     pub command: Command,
@@ -93,7 +93,7 @@ pub struct Envelope {
 }
 
 impl Envelope {
-    /// A command that a node issues itself.
+    /// Wraps a command that a node issues itself, without a sender or credential.
     pub fn of_node(command: Command) -> Self {
         Self {
             actor: Box::default(),
@@ -107,11 +107,11 @@ impl Envelope {
 /// A command of the state machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Only advances the clock.
+    /// Advances the log clock, and does nothing else.
     Tick,
     /// The first command of a new cluster. It sets the cluster id, which the bootstrapping node generates.
     Form {
-        /// 128 random bits.
+        /// The new cluster's id: 128 random bits.
         cluster_id: u128,
     },
     /// Activates the next state version, which must be the active one plus 1.
@@ -123,7 +123,7 @@ pub enum Command {
     TenantCreate(Box<TenantSpec>),
     /// Deletes an empty tenant.
     TenantDelete {
-        /// Its name.
+        /// The name of the tenant to delete.
         tenant: Name,
     },
     /// Edits a tenant.
@@ -132,9 +132,9 @@ pub enum Command {
     PoolCreate(Box<PoolSpec>),
     /// Deletes an empty pool.
     PoolDelete {
-        /// Its tenant.
+        /// The pool's tenant.
         tenant: Name,
-        /// Its name.
+        /// The name of the pool to delete.
         pool: Name,
         /// If set, the command is rejected unless the pool has this revision.
         if_revision: Option<u64>,
@@ -157,45 +157,45 @@ pub enum Command {
     AllocationReclaim(AllocationReclaim),
     /// Releases an owner's claims, or a list of allocations.
     OwnerRelease(Box<OwnerRelease>),
-    /// Declares the live holders of a scope, and releases the claims of the others.
+    /// Declares which owners in a scope still exist, and releases the claims of the scope's other owners.
     OwnersReconcile(Box<Reconcile>),
-    /// Processes due leases, expiry warnings and grace periods, the earliest first. The next such command continues
-    /// with the rest.
+    /// Processes the claim leases, expiry warnings and grace periods that are due, earliest first. The next `Expire`
+    /// command continues with any that remain.
     Expire {
         /// Maximum number of allocations to process, capped at [`EXPIRE_HOLDS_MAX`].
         holds_max: u32,
     },
     /// Advances the log clock, for tests. The state permanently records that this happened.
     ClockAdvance {
-        /// The amount in milliseconds.
+        /// How far to advance the log clock, in milliseconds.
         ms: u64,
     },
     /// Edits the cluster's settings.
     SettingsEdit(SettingsEdit),
-    /// Several claims and releases of one tenant.
+    /// Creates and releases several claims of one tenant.
     Batch {
         /// The tenant of all operations.
         tenant: Name,
         /// If true, all operations are applied as one revision, or none is. Otherwise each is applied separately, in
         /// order.
         atomic: bool,
-        /// At most [`BATCH_OPERATIONS_MAX`].
+        /// The batch's operations; at most [`BATCH_OPERATIONS_MAX`].
         operations: Vec<Operation>,
     },
     /// A change that applies only at an expected revision. Added in version 2.
     IfRevision {
         /// The command is rejected unless the object has this revision.
         revision: u64,
-        /// The change.
+        /// The change to apply if the object has `revision`.
         change: Conditional,
     },
-    /// Creates a token or a binding. This variant and the following ones were added in version 3.
+    /// Creates a token or a binding. This variant and the following variants were added in version 3.
     CredentialCreate(Box<CredentialSpec>),
     /// Revokes a token, or removes a binding.
     CredentialDelete {
-        /// Token or binding.
+        /// Whether a token or a binding is deleted.
         kind: CredentialKind,
-        /// Its name.
+        /// The name of the token or binding.
         name: Name,
     },
     /// Enables access control, and creates the first admin token.
@@ -218,31 +218,32 @@ pub enum Command {
     PoolRecover(Box<PoolSpec>),
     /// Opens a pool that a restore closed.
     PoolOpen {
-        /// Its tenant.
+        /// The pool's tenant.
         tenant: Name,
-        /// Its name.
+        /// The name of the pool to open.
         pool: Name,
     },
     /// Records that a host has recovered its addresses.
     RecoveryReport(Box<RecoveryReport>),
     /// Opens all closed pools and ends the recovery.
     RecoveryEnd,
-    /// Sets wall time back to the stamp of this entry, if it is ahead, and redates the history.
+    /// Sets the state's wall time back to this entry's timestamp, if the state is ahead, and corrects the timestamps in
+    /// the history.
     TimeCorrect,
     /// Records how much memory a voter has for the state. The smallest budget decides when the memory alarm begins.
     MemoryBudget {
-        /// The voter.
+        /// The voter's node id.
         node: u64,
-        /// Its budget; `None` for a node that is no longer a voter.
+        /// The voter's memory budget for the state; `None` for a node that is no longer a voter.
         bytes: Option<u64>,
     },
     /// Resizes, splits, merges, moves, inserts or renames pools. Claims keep their blocks and generations.
     PlanChange(Box<PlanChange>),
-    /// Frees a former name of pools.
+    /// Deletes an alias (a former name of pools), so that the name can be used again.
     AliasDelete {
-        /// Its tenant.
+        /// The alias's tenant.
         tenant: Name,
-        /// The name.
+        /// The alias to delete.
         alias: Name,
     },
     /// Widens a claim's block in place.
@@ -255,18 +256,19 @@ pub enum Command {
     ClassEdit(Box<ClassEdit>),
     /// Deletes a class that nothing uses.
     ClassDelete {
-        /// Its tenant.
+        /// The class's tenant.
         tenant: Name,
-        /// Its name.
+        /// The name of the class to delete.
         class: Name,
         /// If set, the command is rejected unless the class has this revision.
         if_revision: Option<u64>,
     },
     /// Gives a claim another name. This variant and the following ones were added in version 5.
     ClaimRename(Box<ClaimRename>),
-    /// Gives a claim another block, and keeps the old one from other holders for a while.
+    /// Gives a claim another block. For a while, no other holder can get the old block.
     ClaimMove(Box<ClaimMove>),
-    /// Creates, changes or deletes a pool together with the claims of its clusters. Added in version 7.
+    /// Creates, changes or deletes the pool of a `KubeSlice` slice, together with the claims of the slice's clusters.
+    /// Added in version 7.
     SliceWrite(Box<SliceWrite>),
 }
 
@@ -311,6 +313,6 @@ pub enum Operation {
     ReleaseClaim(ClaimRelease),
 }
 
-// Names of 0.2.0, which programs that use `ipam-client` may still have.
+// The name that this type had in 0.2.0, kept for programs that use `ipam-client`.
 #[doc(hidden)]
 pub use Conditional as Guarded;

@@ -7,10 +7,10 @@ use crate::versioned::FIRST;
 
 #[deny(clippy::wildcard_enum_match_arm)]
 impl Command {
-    /// The first version of the state that has this command; a field of it may need a later one.
+    /// Returns the first state version that has this command. A field of the command may need a later version.
     pub fn since(&self) -> u32 {
         match self {
-            // An older binary must fail to decode the entry that activates a newer version.
+            // An activation needs the version that it activates, so that an older binary fails to decode that entry.
             Self::ActivateVersion { version } => *version,
             Self::IfRevision {
                 change: Conditional::ClaimEdit(edit),
@@ -73,7 +73,7 @@ impl Command {
         }
     }
 
-    /// Removes the optional refinements of a command that a state version cannot represent. Essential fields stay.
+    /// Clears the optional fields of the command that state version `version` cannot represent. Essential fields stay.
     pub fn fit(&mut self, version: u32) {
         let fit_claim = |spec: &mut ClaimSpec| {
             spec.ordinary &= version >= 2;
@@ -92,7 +92,7 @@ impl Command {
 }
 
 impl PoolSpec {
-    /// The first state version that has its manager and its gateway rules.
+    /// The first state version that supports this pool's manager and gateway rules.
     fn required_state_version(&self) -> u32 {
         let listed = match &self.source {
             PoolSource::Root { cidrs, .. } => cidrs,
@@ -110,7 +110,7 @@ impl PoolSpec {
 }
 
 impl ClaimSpec {
-    /// The first state version that has its manager and its way of choosing a pool.
+    /// The first state version that supports this claim's manager and its way of choosing a pool.
     fn required_state_version(&self) -> u32 {
         if self.manager == Some(Manager::LoadBalancers) {
             return 7;
@@ -120,7 +120,7 @@ impl ClaimSpec {
 }
 
 impl ClaimEdit {
-    /// The first state version that has all of its changes.
+    /// The first state version that supports all changes of this edit.
     fn required_state_version(&self) -> u32 {
         let versions = self.changes.iter().map(|change| match change {
             ClaimChange::Manager(Some(Manager::LoadBalancers)) => 7,

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub struct Count {
     /// The value if it is below 2^128; 0 if `whole` is set.
     low: u128,
-    /// Exactly 2^128.
+    /// Whether the count is exactly 2^128, which `low` cannot hold.
     whole: bool,
 }
 
@@ -29,7 +29,7 @@ impl Count {
         whole: true,
     };
 
-    /// A number below 2^128.
+    /// Creates a count below 2^128.
     pub const fn new(value: u128) -> Self {
         Self {
             low: value,
@@ -37,7 +37,7 @@ impl Count {
         }
     }
 
-    /// 2^`exponent`; `None` above 128.
+    /// Returns 2^`exponent`; `None` if `exponent` is above 128.
     pub fn power_of_two(exponent: u8) -> Option<Self> {
         match exponent {
             0..=127 => 1_u128.checked_shl(u32::from(exponent)).map(Self::new),
@@ -56,7 +56,7 @@ impl Count {
         self.low == 0 && !self.whole
     }
 
-    /// The sum; `None` above 2^128.
+    /// Returns the sum; `None` if it would exceed 2^128.
     pub const fn checked_add(self, other: Self) -> Option<Self> {
         if self.is_zero() {
             return Some(other);
@@ -74,7 +74,7 @@ impl Count {
         }
     }
 
-    /// The difference; `None` below zero.
+    /// Returns the difference; `None` if it would be negative.
     pub const fn checked_sub(self, other: Self) -> Option<Self> {
         match (self.whole, other.whole) {
             (true, true) => Some(Self::ZERO),
@@ -92,7 +92,7 @@ impl Count {
         }
     }
 
-    /// `self` × 2^`exponent`; `None` above 2^128.
+    /// Returns `self` × 2^`exponent`; `None` if that would exceed 2^128.
     pub fn checked_shl(self, exponent: u8) -> Option<Self> {
         if self.is_zero() || exponent == 0 {
             return Some(self);
@@ -104,7 +104,8 @@ impl Count {
         if u32::from(exponent) <= zeros {
             return self.low.checked_shl(u32::from(exponent)).map(Self::new);
         }
-        // One bit beyond: exactly 2^128 when the value is a power of two.
+        // The result overflows `u128`. It is still valid if it is exactly 2^128: a power of two, shifted one bit beyond
+        // the top.
         if self.low.is_power_of_two() && u32::from(exponent) == zeros.saturating_add(1) {
             Some(Self::MAX)
         } else {
@@ -118,7 +119,8 @@ impl Count {
             return 0;
         }
         let target = self.widening_mul(10_000);
-        // The largest quotient whose product does not pass the target: 14 halvings.
+        // Binary search for the largest quotient whose product with `whole` does not exceed `target`. It takes at most
+        // 14 steps.
         let (mut low, mut high) = (0_u32, 10_000_u32);
         while low < high {
             let middle = high.saturating_sub(high.saturating_sub(low) >> 1_u32);
@@ -131,14 +133,14 @@ impl Count {
         low
     }
 
-    /// The exact product as (units of 2^128, rest); `factor` is small.
+    /// Returns the exact product of `self` and a small `factor`, as (multiples of 2^128, remainder).
     fn widening_mul(self, factor: u32) -> (u128, u128) {
         let factor = u128::from(factor);
         if self.whole {
             return (factor, 0);
         }
         let mask = u128::from(u64::MAX);
-        // Two limbs of 64 bits; each product is below 2^96.
+        // Multiply the two 64-bit halves separately. Each product is below 2^96, so neither overflows.
         let low = (self.low & mask).saturating_mul(factor);
         let high = (self.low >> 64_u32)
             .saturating_mul(factor)
@@ -181,7 +183,7 @@ impl fmt::Debug for Count {
     }
 }
 
-/// The sum of disjoint parts of one family's address space.
+/// Adds the address counts of two disjoint parts of one family's address space, which cannot overflow.
 pub fn add_counts(sum: Count, part: Count) -> Count {
     sum.checked_add(part)
         .expect("disjoint blocks of a family have at most 2^128 addresses")

@@ -22,22 +22,22 @@ pub use super::pool_spec::PoolChange;
 /// An edit of a tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantEdit {
-    /// The tenant.
+    /// The name of the tenant to edit.
     pub tenant: Name,
-    /// What changes, in order.
+    /// The changes to apply, in order.
     pub changes: Vec<TenantChange>,
 }
 
-/// One field of a tenant.
+/// A change to one field of a tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TenantChange {
-    /// Immutable.
+    /// The tenant's name cannot be edited. An edit may repeat the current value; any other value is refused.
     Name(Option<Name>),
-    /// Its labels.
+    /// Changes the tenant's labels.
     Labels(LabelsChange),
-    /// Its annotations.
+    /// Changes the tenant's annotations.
     Annotations(LabelsChange),
-    /// Its description.
+    /// Replaces the tenant's description.
     Description(Box<str>),
     /// The quota of pools.
     QuotaPools(Option<u64>),
@@ -54,11 +54,11 @@ pub enum TenantChange {
 pub struct PoolEdit {
     /// The pool's tenant.
     pub tenant: Name,
-    /// The pool.
+    /// The name of the pool to edit.
     pub pool: Name,
     /// If set, the edit is rejected unless the pool has this revision.
     pub if_revision: Option<u64>,
-    /// What changes, in order.
+    /// The changes to apply, in order.
     pub changes: Vec<PoolChange>,
 }
 
@@ -67,55 +67,61 @@ pub struct PoolEdit {
 pub struct ClaimEdit {
     /// The claim's tenant.
     pub tenant: Name,
-    /// The claim.
+    /// The name of the claim to edit.
     pub name: Name,
-    /// What changes, in order.
+    /// The changes to apply, in order.
     pub changes: Vec<ClaimChange>,
 }
 
-/// One field of a claim.
+/// A change to one field of a claim.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClaimChange {
-    /// Immutable.
+    /// The claim's name cannot be edited. An edit may repeat the current value; any other value is refused.
     Name(Option<Name>),
-    /// Immutable: the requested or the actual pool.
+    /// The claim's pool cannot be edited. An edit may repeat the pool that the claim requested or the pool that it got.
     Pool(Option<PoolRef>),
-    /// Immutable.
+    /// The pool selector cannot be edited. An edit may repeat the current value; any other value is refused.
     PoolSelector(Option<Box<PoolSelector>>),
-    /// Immutable: whether it is a reservation.
+    /// Whether the claim is a reservation. This cannot be edited, so an edit may only repeat the current value.
     Reservation(bool),
-    /// Immutable: the requested or the actual prefix length.
+    /// The prefix length cannot be edited. An edit may repeat the length that the claim requested or the length that it
+    /// got.
     PrefixLength(Option<u8>),
-    /// Immutable: the requested or the actual block.
+    /// The claim's block cannot be edited. An edit may repeat the block that the claim requested or the block that it
+    /// got.
     Cidr(Option<Prefix>),
-    /// Immutable.
+    /// The ranges in which the block must lie cannot be edited. An edit may only repeat the current value.
     Within(Vec<Range>),
-    /// Immutable: the requested or the actual family.
+    /// The address family cannot be edited. An edit may repeat the family that the claim requested or the family that
+    /// it got.
     Family(Option<Family>),
-    /// Immutable.
+    /// The claim's owner cannot be edited. An edit may repeat the current value; any other value is refused.
     Owner(Option<Owner>),
-    /// The length of the lease. A different value starts a new lease now, and `None` removes the lease.
+    /// Sets the duration of the claim's lease. A different value starts a new lease at once, and `None` removes the
+    /// lease.
     TtlSeconds(Option<u32>),
-    /// The length of its grace period.
+    /// Sets the duration of the claim's grace period.
     GraceSeconds(Option<u32>),
-    /// Its reclaim policy.
+    /// Sets the claim's reclaim policy.
     ReclaimPolicy(Option<ReclaimPolicy>),
-    /// Its labels.
+    /// Changes the claim's labels.
     Labels(LabelsChange),
-    /// Its annotations.
+    /// Changes the claim's annotations.
     Annotations(LabelsChange),
-    /// Its description.
+    /// Replaces the claim's description.
     Description(Box<str>),
-    /// Immutable. This variant and the following ones were added in version 4.
+    /// The claim's class cannot be edited, so an edit may only repeat the current value. This variant and the following
+    /// variants were added in version 4.
     Class(Option<Name>),
-    /// Immutable.
+    /// The claim's scope cannot be edited. An edit may repeat the current value; any other value is refused.
     Scope(Labels),
-    /// Immutable: whether it holds a carved pool.
+    /// Whether the claim holds a whole carved pool. This cannot be edited, so an edit may only repeat the current
+    /// value.
     Range(bool),
-    /// Its manager. This variant and the following ones were added in version 6.
+    /// Sets the program that manages the claim. This variant and the following variants were added in version 6.
     Manager(Option<Manager>),
-    /// Whether its holder is the router at a gateway's address.
+    /// Sets whether the claim's holder is the router at a gateway's address.
     Router(bool),
-    /// Whether its holder is a fixed host in a DHCP range.
+    /// Sets whether the claim's holder is a fixed host in a DHCP range.
     InDhcpRange(bool),
 }

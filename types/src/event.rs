@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 /// The id of an event, written `revision.ordinal`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct EventId {
-    /// The revision that it belongs to.
+    /// The revision to which the event belongs.
     pub revision: u64,
-    /// Its index among the events of that revision, from 0.
+    /// The event's index among the events of its revision, from 0.
     pub ordinal: u32,
 }
 
@@ -26,11 +26,11 @@ pub enum EventKind {
     Allocated,
     /// The holder confirmed that it uses its block.
     Confirmed,
-    /// A lease was renewed.
+    /// A claim's lease was renewed.
     Renewed,
-    /// A lease is about to expire.
+    /// A claim's lease is about to expire.
     Expiring,
-    /// A lease expired, which released the claim.
+    /// A claim's lease expired, which released the claim.
     Expired,
     /// A claim was released.
     Released,
@@ -52,7 +52,7 @@ pub enum EventKind {
     BindingCreated,
     /// A binding was removed.
     BindingDeleted,
-    /// A pool got other CIDRs. This variant and the following ones were added in version 4.
+    /// A pool's CIDRs were changed. This variant and the following variants were added in version 4.
     PoolResized,
     /// A pool was replaced with its parts, and its name became their alias.
     PoolSplit,
@@ -62,15 +62,18 @@ pub enum EventKind {
     PoolMoved,
     /// A pool got another name, and the name in the event became an alias.
     PoolRenamed,
-    /// A child pool got a block of its parent, other than the one that it was created with.
+    /// A child pool got an additional block from its parent. The block with which a child is created is covered by
+    /// `PoolCreated` instead.
     PoolBlockAdded,
-    /// A child pool ceased to hold a block of its parent, other than the one that it was deleted with.
+    /// A child pool gave up a block of its parent. The block with which a child is deleted is covered by `PoolDeleted`
+    /// instead.
     PoolBlockRemoved,
     /// A claim's block was widened, which began a new generation.
     ClaimGrown,
     /// A claim got another owner, which began a new generation.
     ClaimHandedOver,
-    /// The generation that a growth or a handover replaces has ended. The next event has its successor.
+    /// A claim's generation has ended, because a growth or a handover replaces it. The next event has the new
+    /// generation.
     ClaimSuperseded,
     /// A class was created.
     ClassCreated,

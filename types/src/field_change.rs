@@ -1,4 +1,5 @@
-//! Changes of the fields that are objects themselves, which a merge patch changes in part.
+//! Changes to fields whose values are objects, such as labels or DNS settings. A merge patch can change a part of such
+//! a field.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -9,32 +10,32 @@ use super::name::Labels;
 use super::pool::EndReservations;
 use super::prefix::Address;
 
-/// One part of a pool's resolver.
+/// A change to one of a pool's DNS settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DnsChange {
-    /// All nameservers.
+    /// Replaces the list of name servers.
     Nameservers(Vec<Address>),
-    /// The domain of short names.
+    /// Sets the DNS domain in which short host names are resolved.
     Domain(Option<Box<str>>),
-    /// All domains in which short names are looked up.
+    /// Replaces the list of DNS search domains.
     Search(Vec<Box<str>>),
-    /// All options.
+    /// Replaces the list of resolver options.
     Options(Vec<Box<str>>),
 }
 
-/// One part of the reservations of a pool or class.
+/// A change to the blocks that a pool, or each carved pool of a class, reserves at its start and end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReservationsChange {
-    /// The number of blocks at the start.
+    /// The number of blocks that are reserved at the pool's start.
     Leading(u16),
-    /// The number of blocks at the end.
+    /// The number of blocks that are reserved at the pool's end.
     Trailing(u16),
-    /// The prefix length of each block.
+    /// The prefix length of each reserved block.
     UnitPrefixLength(Option<u8>),
 }
 
 impl ReservationsChange {
-    /// Applies the changes; `None` removes the reservations.
+    /// Applies `changes` to `reservations`. If `changes` is `None`, removes the reservations.
     pub fn apply(changes: Option<&[Self]>, reservations: &mut Option<EndReservations>) {
         *reservations = changes.map(|changes| {
             let mut ends = reservations.unwrap_or_default();
@@ -65,7 +66,8 @@ impl LabelsChange {
         self.apply_keeping(labels, |_| false);
     }
 
-    /// Applies the change. The keys to keep are removed only by name.
+    /// Applies the change, except that `clear` spares the keys for which `is_kept` returns true. An entry that names
+    /// such a key still removes it.
     pub fn apply_keeping(&self, labels: &mut Labels, is_kept: impl Fn(&str) -> bool) {
         if self.clear {
             labels.retain(|key, _| is_kept(key));

@@ -13,105 +13,108 @@ pub use super::selector::{LabelRequirement, LabelSelector, PoolSelector};
 /// Which tenants to list.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantFilter {
-    /// Whose labels match.
+    /// Matches the tenants whose labels satisfy this selector.
     pub labels: LabelSelector,
 }
 
 /// Which pools to list.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolFilter {
-    /// Children of this pool of the same tenant. In a list across tenants, children of any pool with this name.
+    /// Matches the children of this pool of the same tenant. In a list across tenants, matches the children of any pool
+    /// with this name.
     pub parent: Option<Name>,
-    /// That offer this class, or were carved for it.
+    /// Matches the pools that offer this class, or were carved for it.
     pub class: Option<Name>,
-    /// Of this routing domain.
+    /// Matches the pools in this address space (routing domain).
     pub space: Option<Name>,
-    /// Of this family.
+    /// Matches the pools of this address family.
     pub family: Option<Family>,
-    /// In this phase.
+    /// Matches the pools in this phase.
     pub phase: Option<PoolPhase>,
-    /// With this owner.
+    /// Matches the pools with exactly this owner.
     pub owner: Option<Owner>,
-    /// With this owner, or an owner that begins with these segments.
+    /// Matches the pools whose owner is this value or begins with its segments: `a` matches `a` and `a/b`.
     pub owner_prefix: Option<Owner>,
-    /// With a block inside this one.
+    /// Matches the pools that have a block inside this CIDR.
     pub within: Option<Prefix>,
-    /// With a block that has this address.
+    /// Matches the pools that have a block that contains this address.
     pub contains: Option<Address>,
-    /// Whose labels match.
+    /// Matches the pools whose labels satisfy this selector.
     pub labels: LabelSelector,
 }
 
 /// Which claims to list.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimFilter {
-    /// Allocated from this pool of the same tenant. In a list across tenants, from any pool with this name.
+    /// Matches the claims in this pool of the same tenant. In a list across tenants, matches the claims in any pool
+    /// with this name.
     pub pool: Option<Name>,
-    /// Of this class.
+    /// Matches the claims of this class.
     pub class: Option<Name>,
-    /// For this purpose: `Claim` or `Reservation`.
+    /// Matches the claims with this purpose: `Claim` or `Reservation`.
     pub purpose: Option<Purpose>,
-    /// Of this routing domain.
+    /// Matches the claims in this address space (routing domain).
     pub space: Option<Name>,
-    /// Of this family.
+    /// Matches the claims of this address family.
     pub family: Option<Family>,
-    /// In this phase.
+    /// Matches the claims in this phase.
     pub phase: Option<Phase>,
-    /// With this owner.
+    /// Matches the claims with exactly this owner.
     pub owner: Option<Owner>,
-    /// With this owner, or an owner that begins with these segments.
+    /// Matches the claims whose owner is this value or begins with its segments: `a` matches `a` and `a/b`.
     pub owner_prefix: Option<Owner>,
-    /// Whose block lies inside this one.
+    /// Matches the claims whose block lies inside this CIDR.
     pub within: Option<Prefix>,
-    /// Whose block has this address.
+    /// Matches the claims whose block contains this address.
     pub contains: Option<Address>,
-    /// Allocated before this wall time, in milliseconds since the Unix epoch.
+    /// Matches the claims that were allocated before this wall time, in milliseconds since the Unix epoch.
     pub allocated_before_ms: Option<u64>,
-    /// Whose labels match.
+    /// Matches the claims whose labels satisfy this selector.
     pub labels: LabelSelector,
 }
 
 /// Which allocations to list.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AllocationFilter {
-    /// Allocated from this pool of the tenant. In a list across tenants, from any pool with this name.
+    /// Matches the allocations in this pool of the tenant. In a list across tenants, matches the allocations in any
+    /// pool with this name.
     pub pool: Option<Name>,
-    /// Of this routing domain.
+    /// Matches the allocations in this address space (routing domain).
     pub space: Option<Name>,
-    /// Of this family.
+    /// Matches the allocations of this address family.
     pub family: Option<Family>,
-    /// With this purpose.
+    /// Matches the allocations with this purpose.
     pub purpose: Option<Purpose>,
-    /// In this phase.
+    /// Matches the allocations in this phase.
     pub phase: Option<Phase>,
-    /// With this owner.
+    /// Matches the allocations with exactly this owner.
     pub owner: Option<Owner>,
-    /// With this owner, or an owner that begins with these segments.
+    /// Matches the allocations whose owner is this value or begins with its segments: `a` matches `a` and `a/b`.
     pub owner_prefix: Option<Owner>,
-    /// Whose block lies inside this one.
+    /// Matches the allocations whose block lies inside this CIDR.
     pub within: Option<Prefix>,
-    /// Whose block has this address.
+    /// Matches the allocations whose block contains this address.
     pub contains: Option<Address>,
-    /// Allocated before this wall time, in milliseconds since the Unix epoch.
+    /// Matches the allocations that were made before this wall time, in milliseconds since the Unix epoch.
     pub allocated_before_ms: Option<u64>,
-    /// Whose labels match: those of the claim or of the child pool.
+    /// Matches the allocations whose holder, a claim or a child pool, has labels that satisfy this selector.
     pub labels: LabelSelector,
 }
 
-/// The pagination key of an allocation. Those in the tenant's own pools come first, by pool name and address; those in
-/// other tenants' pools follow, by address.
+/// The pagination key of an allocation. The allocations in the tenant's own pools come first, by pool name and address.
+/// The allocations in other tenants' pools follow, by address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum AllocationKey {
     /// An allocation in one of the tenant's own pools.
     Own {
-        /// The pool.
+        /// The name of the allocation's pool.
         pool: Name,
-        /// The block.
+        /// The allocation's block.
         cidr: Prefix,
     },
     /// An allocation in another tenant's pool.
     Foreign {
-        /// The block.
+        /// The allocation's block.
         cidr: Prefix,
         /// The record's id, which distinguishes equal blocks in the pools of different tenants.
         allocation: u32,
@@ -121,8 +124,8 @@ pub enum AllocationKey {
 /// The pagination key of a list across tenants: the tenant's name, then the key in that tenant's list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantKey<K> {
-    /// The tenant.
+    /// The tenant in whose list the key lies.
     pub tenant: Name,
-    /// The key in the tenant's list; `None` after its end.
+    /// The key in the tenant's list; `None` for the position after the end of that list.
     pub key: Option<K>,
 }

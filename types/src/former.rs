@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::range::Range;
 
-/// What addresses were used as.
+/// What a pool used a former address for. The address stays reserved, because hosts may still use it in that way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FormerUse {
     /// A gateway or next hop.
@@ -19,19 +19,21 @@ pub enum FormerUse {
     DhcpRange,
 }
 
-/// Former addresses, as a view shows them and an import states them.
+/// Addresses that a pool keeps reserved because of their former use, such as an old gateway. Queries return this type,
+/// and imports send it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FormerAddresses {
-    /// A single address, unless they were in a DHCP range.
+    /// The former addresses: a single address, or a part of a former DHCP range.
     pub range: Range,
-    /// What they were.
+    /// What the pool used the addresses for.
     pub was: FormerUse,
-    /// For a DHCP range: the wall time after which they are freed. `None` if an operator must reclaim them.
+    /// For a former DHCP range: the wall time after which its addresses are freed. `None` if an operator must reclaim
+    /// the addresses.
     pub reclaim_at_ms: Option<u64>,
 }
 
 impl FormerUse {
-    /// All of them.
+    /// All former uses.
     pub const ALL: [Self; 5] = [
         Self::Gateway,
         Self::NetworkAddress,
@@ -40,7 +42,7 @@ impl FormerUse {
         Self::DhcpRange,
     ];
 
-    /// Its name in the API.
+    /// The former use's name in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Gateway => "Gateway",
@@ -51,7 +53,8 @@ impl FormerUse {
         }
     }
 
-    /// The reason that is shown for such addresses. Released clients recognize them by it.
+    /// The reason that is shown for addresses that are reserved because of this former use. Clients of earlier releases
+    /// recognize former addresses by this text.
     pub fn reason(self) -> &'static str {
         match self {
             Self::Gateway => "former gateway",

@@ -9,9 +9,10 @@ use super::count::{Count, add_counts};
 /// Unlike utilization, this leaves out the child pools that an operator planned: dividing a site does not fill it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fullness {
-    /// Taken from the free space by claims, also in their grace period, and by the child pools that claims carved.
+    /// The number of addresses that claims have taken from the free space. Includes blocks in their grace period, and
+    /// the child pools that were carved for claims.
     pub used: Count,
-    /// In the free blocks that further claims can get.
+    /// The number of addresses in the free blocks that further claims can get.
     pub free: Count,
 }
 

@@ -1,7 +1,7 @@
 //! Types for history queries: who held which block, during which period, and why the allocation ended.
 //!
-//! History is retained as long as events are. Allocations that ended before the oldest event are forgotten. All others
-//! are known, however long ago they began.
+//! History is retained as long as events are. Allocations that ended before the oldest event are forgotten. All other
+//! allocations are known, however long ago they began.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -21,16 +21,16 @@ use super::watch::WatchedObject;
 pub enum EndReason {
     /// The claim was released.
     Released,
-    /// Its lease expired.
+    /// The claim's lease expired.
     Expired,
-    /// The child pool that held it was deleted.
+    /// The child pool that held the block was deleted.
     PoolDeleted,
 }
 
 /// How a grace period ended, or what replaced an allocation that was never released.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum FreedBy {
-    /// It ran out or an operator ended it, and the block became free.
+    /// The grace period ran out or an operator ended it, and the block became free.
     Reclaim,
     /// The previous holder claimed the block again, as a new allocation.
     Return,
@@ -38,7 +38,7 @@ pub enum FreedBy {
     Growth,
     /// The claim was handed to another owner.
     Handover,
-    /// A change of the plan took the block from its child pool.
+    /// A change of the address plan took the block from the child pool that held it.
     PlanChange,
     /// The claim got another name. Added in version 5.
     Rename,
@@ -49,17 +49,17 @@ pub enum FreedBy {
 pub struct HoldingView {
     /// The block.
     pub cidr: Prefix,
-    /// The routing domain.
+    /// The address space (routing domain) of the block.
     pub space: Name,
-    /// The tenant of its pool.
+    /// The tenant of the block's pool.
     pub tenant: Name,
-    /// The pool that it was allocated from.
+    /// The pool from which the block was allocated.
     pub pool: Name,
     /// Whether the holder is a claim or a child pool.
     pub purpose: Purpose,
     /// The tenant and name of the claim or child pool.
     pub holder: (Name, Name),
-    /// The holder's owner key.
+    /// The holder's owner, such as `worker-1/pod-1`, if it has one.
     pub owner: Option<Owner>,
     /// Labels of the holder, as last edited.
     pub labels: Labels,
@@ -67,25 +67,26 @@ pub struct HoldingView {
     pub description: Box<str>,
     /// The allocation's generation, a fencing token.
     pub generation: u64,
-    /// Its current or final phase.
+    /// The allocation's current phase, or its final phase if it has ended.
     pub phase: Phase,
-    /// When it began.
+    /// When the allocation began.
     pub from_ms: u64,
-    /// The revision at which it began, if that event is still retained.
+    /// The revision at which the allocation began, if that event is still retained.
     pub from_revision: Option<u64>,
-    /// Who requested it, if that event is still retained.
+    /// Who requested the allocation, if that event is still retained.
     pub from_by: Option<Asker>,
-    /// How it ended; `None` while it is active.
+    /// How the allocation ended; `None` while it is active.
     pub end: Option<HoldingEnd>,
-    /// The values that edits have replaced, oldest first.
+    /// The holder's earlier labels and descriptions, which edits have replaced, oldest first.
     pub earlier: Vec<EarlierValues>,
-    /// Whether more edits follow those in `earlier`.
+    /// Whether `earlier` was truncated, so that later edits are missing from it.
     pub earlier_omitted: bool,
-    /// The time of the last edit that did not keep the values it replaced.
+    /// The time before which the holder's labels and description are unknown: the time of the last edit that did not
+    /// record the values that it replaced.
     pub values_unknown_before_ms: Option<u64>,
 }
 
-/// The most earlier values in one item of the history.
+/// Maximum number of earlier values (labels and description before an edit) in one item of the history.
 pub const EARLIER_VALUES_MAX: usize = 16;
 
 /// The labels and the description that a holder had until an edit.
@@ -93,31 +94,31 @@ pub const EARLIER_VALUES_MAX: usize = 16;
 pub struct EarlierValues {
     /// The time of the edit.
     pub to_ms: u64,
-    /// Its revision.
+    /// The revision of the edit.
     pub to_revision: u64,
-    /// The labels.
+    /// The holder's labels before the edit.
     pub labels: Labels,
-    /// The description.
+    /// The holder's description before the edit.
     pub description: Box<str>,
 }
 
 /// How an allocation ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HoldingEnd {
-    /// When.
+    /// When the allocation ended.
     pub at_ms: u64,
-    /// At which revision.
+    /// The revision at which the allocation ended.
     pub revision: u64,
-    /// Why.
+    /// Why the allocation ended.
     pub reason: EndReason,
     /// The revision at which the block became free or was reallocated; `None` during the grace period. Without a grace
     /// period it equals `revision`.
     pub gone_revision: Option<u64>,
     /// How the grace period ended.
     pub freed: Option<FreedBy>,
-    /// Who requested the end; `None` for an expiry.
+    /// Who ended the allocation; `None` if its lease expired.
     pub by: Option<Asker>,
-    /// Whether the claim moved to another block.
+    /// Whether the allocation ended because its claim moved to another block.
     pub moved: bool,
 }
 
@@ -128,19 +129,19 @@ pub struct ChangeView {
     pub id: EventId,
     /// What happened.
     pub kind: EventKind,
-    /// Wall time at which it happened.
+    /// The wall time at which the change happened.
     pub at_ms: u64,
-    /// Who requested it.
+    /// Who requested the change.
     pub by: Asker,
     /// The affected tenant; `None` for changes to credentials.
     pub tenant: Option<Name>,
-    /// The affected pool, token or binding.
+    /// The name of the affected pool, token or binding.
     pub name: Option<Name>,
     /// The affected claim and its block.
     pub claim: Option<(Name, Prefix)>,
-    /// The generation of that allocation.
+    /// The generation of the affected allocation.
     pub generation: Option<u64>,
-    /// The change of a claim that it is a part of.
+    /// The growth, handover, rename or move of a claim of which this event is a part, if any.
     pub part_of: Option<Succession>,
 }
 
@@ -149,20 +150,21 @@ pub struct ChangeView {
 pub struct ObjectChange {
     /// What happened, and who requested it.
     pub change: ChangeView,
-    /// The claim or pool before. A pool has no usage here.
+    /// The claim or pool before the change. A pool's usage is left out.
     pub before: WatchedObject,
-    /// The claim or pool afterwards.
+    /// The claim or pool after the change.
     pub after: WatchedObject,
-    /// Its values were not kept, because it is older than state version 6.
+    /// Whether the values before and after the change are unknown, because the change is older than state version 6.
     pub values_unknown: bool,
 }
 
-/// The pagination key of a change log, which follows renames.
+/// The pagination key of a claim's or pool's change log. It includes a name, because the log follows the object through
+/// renames.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangeLogKey {
-    /// The log continues before this revision.
+    /// The next page has the changes before this revision.
     pub revision: u64,
-    /// The object's name before that revision.
+    /// The name that the claim or pool had before `revision`.
     pub name: Name,
 }
 
@@ -173,15 +175,17 @@ pub struct FeedEvent {
     pub change: ChangeView,
     /// The log clock at the event.
     pub clock_ms: u64,
-    /// The allocation that it concerns. It is as of the event, and an edit has one entry in `earlier`.
+    /// The allocation that the event concerns, as it was at the event. If the event is an edit, the allocation's
+    /// `earlier` has one entry.
     pub allocation: Option<HoldingView>,
-    /// The allocation's block is free from this event on.
+    /// Whether the allocation's block is free from this event on.
     pub frees: bool,
-    /// The allocation's pool was closed for a recovery.
+    /// Whether the allocation's pool was closed for a recovery.
     pub in_recovery: bool,
     /// The move to another space that the event reports.
     pub moved: Option<super::plan::SpaceMove>,
-    /// For the event of a pool: the pool of that name before and after the revision, if that is known.
+    /// For an event of a pool: the pool with the event's name, as `[before, after]` the event's revision. An element is
+    /// `None` if no pool had the name then, and the field is `None` if the states are not known.
     pub pool: Option<[Option<Box<PoolView>>; 2]>,
 }
 
@@ -190,7 +194,7 @@ pub struct FeedEvent {
 pub struct Reach {
     /// All events after this wall time are retained.
     pub since_ms: u64,
-    /// The newest event that was dropped, if any was.
+    /// The newest event that was dropped from the history; `None` if no event was dropped.
     pub dropped: Option<EventId>,
     /// By how much the history is shorter than its configured age, because events were dropped for their number or size.
     pub shortfall_ms: u64,
@@ -199,39 +203,40 @@ pub struct Reach {
 /// Which changes to list. A field that is `None` matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeFilter {
-    /// Of this tenant's objects.
+    /// Matches the changes to this tenant's objects.
     pub tenant: Option<Name>,
-    /// By this subject.
+    /// Matches the changes that this subject requested.
     pub actor: Option<Box<str>>,
-    /// From this wall time on.
+    /// Matches the changes at or after this wall time.
     pub since_ms: Option<u64>,
 }
 
-/// Which allocations to list. A field that is `None` matches everything.
+/// Which allocations of the history to list. A field that is `None` matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HistoryFilter {
-    /// Held by this tenant, or allocated from its pools.
+    /// Matches the allocations that this tenant held, or that came from its pools.
     pub tenant: Option<Name>,
-    /// In this routing domain.
+    /// Matches the allocations in this address space (routing domain).
     pub space: Option<Name>,
-    /// Of blocks that overlap this one.
+    /// Matches the allocations whose block overlaps this CIDR.
     pub cidr: Option<Prefix>,
-    /// By the claims of this name.
+    /// Matches the allocations of claims with this name.
     pub claim: Option<Name>,
-    /// From the pools of this name.
+    /// Matches the allocations from pools with this name.
     pub pool: Option<Name>,
-    /// By this owner.
+    /// Matches the allocations with this owner.
     pub owner: Option<Owner>,
-    /// In this current or final phase.
+    /// Matches the allocations whose current or final phase is this phase.
     pub phase: Option<Phase>,
-    /// Not ended before this point. Earlier values are listed from here on.
+    /// Matches the allocations that had not ended before this point. Their earlier labels and descriptions are also
+    /// listed from this point on.
     pub since: Option<Moment>,
-    /// Whose last labels match.
+    /// Matches the allocations whose most recent labels satisfy this selector.
     pub labels: LabelSelector,
 }
 
 /// The pagination key of the history. Ended allocations come first, in the order in which their blocks were freed.
-/// Active ones and those in a grace period follow, by tenant, pool and address.
+/// Allocations that are active or in their grace period follow, by tenant, pool and address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum HistoryKey {
     /// The sequence number of an ended allocation.
@@ -240,9 +245,9 @@ pub enum HistoryKey {
     Held {
         /// The pool's tenant.
         tenant: Name,
-        /// The pool.
+        /// The name of the allocation's pool.
         pool: Name,
-        /// The block.
+        /// The allocation's block.
         cidr: Prefix,
     },
 }
@@ -250,20 +255,21 @@ pub enum HistoryKey {
 /// A point in the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Moment {
-    /// After this revision.
+    /// The point just after this revision was applied.
     Revision(u64),
-    /// At this wall time, in milliseconds since the Unix epoch.
+    /// The point at this wall time, in milliseconds since the Unix epoch.
     Time(u64),
 }
 
 /// The result of a point-in-time lookup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastView {
-    /// The revision at that time.
+    /// The revision of the state at the requested point in time.
     pub revision: u64,
-    /// The result as of that revision.
+    /// The lookup's result as of `revision`.
     pub lookup: LookupView,
-    /// The time of a later edit of the holder or its pools that did not keep the values it replaced.
+    /// The time before which the values of the holder or its pools are unknown: the time of a later edit that did not
+    /// record the values that it replaced. `None` if there is no such edit.
     pub values_unknown_before_ms: Option<u64>,
 }
 
@@ -272,9 +278,9 @@ pub struct PastView {
 pub enum PastError {
     /// The requested point is older than the retained history.
     Compacted(Compacted),
-    /// The requested point is in the future; the current revision.
+    /// The requested point is in the future. Contains the current revision.
     NotReached(u64),
-    /// The query was rejected for another reason.
+    /// The query was rejected for a reason that has nothing to do with the requested point in time.
     Refused(Box<Rejection>),
 }
 

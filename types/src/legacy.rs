@@ -1,12 +1,15 @@
-//! The labels, annotations, names and reasons that have a meaning, because released clients and exports have no typed fields.
+//! The labels, annotations, names and exclusion reasons that ipamd interprets. They exist because the clients and
+//! exports of earlier releases have no typed fields for the same facts.
 //!
 //! No other text decides anything in the state machine, except through a selector.
 //!
-//! 1. A client declares itself the [`Manager`] of an object by a *legacy key*, or by the CNI plugin's form of name. Setting
-//!    such a key, or removing it by name, is an explicit request. Replacing all labels or annotations leaves the keys in place.
+//! 1. A client declares itself the [`Manager`] of an object by a *legacy key*, or by the CNI plugin's form of name.
+//!    Setting such a key, or removing it by name, is an explicit request. Replacing all labels or annotations leaves
+//!    the keys in place.
 //! 2. The keys stay among the labels and annotations, so responses and selectors see them.
-//! 3. The *marks* of moved blocks, taken-in hosts and former addresses are still written as text for released clients. From
-//!    state version 6 on, that text is read only at the activation and from old exports.
+//! 3. A *mark* is an annotation or reason that identifies the old block of a moved claim, a pool that took over claims,
+//!    or a former address. Marks are still written for the clients of earlier releases. From state version 6 on, they
+//!    are read only when that version is activated, and from old exports.
 //! 4. A pool's label or parameter [`vlan`](crate::vlan::VLAN_KEY) is its VLAN ID.
 
 use crate::command::{ClaimSpec, Exclusion, ExclusionKind, FormerUse, Manager, PoolSpec};
@@ -14,7 +17,7 @@ use crate::name::Labels;
 
 /// The label with the CNI network of a pool.
 pub const CNI_NETWORK_LABEL: &str = "cni.network";
-/// The start of the CNI plugin's claim names. [`is_cni_claim_name`] has the exact forms.
+/// The prefix of the CNI plugin's claim names. [`is_cni_claim_name`] has the exact forms.
 pub const CNI_CLAIM_PREFIX: &str = "cni.";
 /// The name of the claim with which the CNI plugin probes a pool.
 pub const CNI_PROBE_CLAIM: &str = "cni.probe";
@@ -31,12 +34,13 @@ pub const TERRAFORM_MARKER_ANNOTATION: &str = "terraform.ipamd/marker";
 /// The annotation that names the next owner while a Terraform resource hands its claim over.
 pub const TERRAFORM_NEXT_OWNER_ANNOTATION: &str = "terraform.ipamd/next-owner";
 
-/// The mark of a block that its claim has moved from, with its value.
+/// The key and value of the annotation that marks the old block of a claim that has moved.
 pub const MOVED_ANNOTATION: (&str, &str) = ("ipamd/moved", "true");
-/// The mark of a pool that has taken in claims. Its value is the pool that they came from.
+/// The annotation that marks a pool which has taken over claims from another pool. Its value is the name of that other
+/// pool.
 pub const TAKEN_FROM_ANNOTATION: &str = "ipamd/taken-from";
 
-/// The legacy keys of claims.
+/// The labels and annotations of claims that declare a manager, or that hold a manager's own records.
 pub const CLAIM_KEYS: LegacyKeys = LegacyKeys {
     labels: &[(POD_IP_LABEL, Some(Manager::Kubernetes))],
     annotations: &[
@@ -48,7 +52,7 @@ pub const CLAIM_KEYS: LegacyKeys = LegacyKeys {
     ],
 };
 
-/// The legacy keys of pools.
+/// The labels and annotations of pools that declare a manager, or that hold a manager's own records.
 pub const POOL_KEYS: LegacyKeys = LegacyKeys {
     labels: &[(CNI_NETWORK_LABEL, Some(Manager::Cni))],
     annotations: &[
@@ -58,23 +62,26 @@ pub const POOL_KEYS: LegacyKeys = LegacyKeys {
     ],
 };
 
-/// The number of hexadecimal digits in the name of a pod's claim.
+/// The number of hexadecimal digits in the name that the CNI plugin gives to a pod's claim.
 const CNI_CLAIM_DIGITS: usize = 40;
 
-/// A key, and the manager that it declares. A key without one only holds a client's own records.
+/// A label or annotation key, and the manager that the key declares. A key whose manager is `None` only holds a
+/// client's own records.
 pub type LegacyKey = (&'static str, Option<Manager>);
 
-/// The legacy keys of one kind of object. If an object declares several managers, the first one counts.
+/// The label and annotation keys by which one kind of object declares its manager. If an object declares several
+/// managers, the first in these lists applies.
 #[derive(Debug, Clone, Copy)]
 pub struct LegacyKeys {
-    /// The labels.
+    /// The label keys, each with the manager that it declares.
     pub labels: &'static [LegacyKey],
-    /// The annotations.
+    /// The annotation keys, each with the manager that it declares.
     pub annotations: &'static [LegacyKey],
 }
 
 impl LegacyKeys {
-    /// The manager that an object with these keys declares.
+    /// Returns the manager that an object declares by a label or annotation. The two closures report whether the object
+    /// has a given key.
     pub fn declared_manager(
         self,
         has_label: impl Fn(&str) -> bool,
@@ -97,13 +104,13 @@ impl LegacyKeys {
     }
 }
 
-/// The manager that a pool or its request names, or else the one that it declares.
+/// Returns a pool's manager: its `manager` field, or else the manager that its labels or annotations declare.
 pub fn pool_manager(spec: &PoolSpec) -> Option<Manager> {
     spec.manager
         .or_else(|| POOL_KEYS.manager_in(&spec.labels, &spec.annotations))
 }
 
-/// The manager that a claim or its request names, or else the one that it declares.
+/// Returns a claim's manager: its `manager` field, or else the manager that its name, labels or annotations declare.
 pub fn claim_manager(spec: &ClaimSpec) -> Option<Manager> {
     spec.manager.or_else(|| {
         declared_claim_manager(
@@ -140,14 +147,16 @@ pub fn is_cni_claim_name(name: &str) -> bool {
     name == CNI_PROBE_CLAIM || (is_digest && number.parse::<u32>().is_ok())
 }
 
-/// What an exclusion with this reason stood for before state version 6.
+/// Returns the former use, such as a gateway, that an exclusion with this `reason` stood for before state version 6.
+/// `None` for any other reason.
 pub fn former_use_of_reason(reason: &str) -> Option<FormerUse> {
     FormerUse::ALL
         .into_iter()
         .find(|was| *was != FormerUse::DhcpRange && was.reason() == reason)
 }
 
-/// What the address of a stored exclusion was, in any state version.
+/// Returns what a stored exclusion's address was formerly used for, in any state version. `None` if the exclusion is
+/// not a former address.
 pub fn former_use(exclusion: &Exclusion) -> Option<FormerUse> {
     match exclusion.kind {
         ExclusionKind::Untyped => former_use_of_reason(&exclusion.reason),

@@ -1,7 +1,9 @@
-//! The data types that ipamd's state machine shares with its clients: names, prefixes, commands, results, filters and views.
+//! The data types that ipamd's state machine shares with its clients: names, prefixes, commands, results, filters and
+//! views.
 //!
-//! They do not depend on the state, so a client does not compile it. The state machine stores them and calls their methods, so
-//! its rules apply here too: the crate is `no_std`, and a change of behaviour needs a new state version.
+//! These types do not depend on the state machine, so a client does not have to compile it. The state machine stores
+//! these types and calls their methods, so its rules apply here too: the crate is `no_std`, and a change of behaviour
+//! needs a new state version.
 #![no_std]
 #![cfg_attr(
     not(test),

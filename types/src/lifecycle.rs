@@ -7,25 +7,25 @@ use serde::{Deserialize, Serialize};
 /// The lifecycle phase of an allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Phase {
-    /// Allocated, but not confirmed.
+    /// The block is allocated, but its holder has not confirmed that it uses the block.
     Allocated,
-    /// Allocated and confirmed.
+    /// The block is allocated, and its holder has confirmed that it uses the block.
     InUse,
-    /// Released, and set aside for its previous holder until the grace period ends.
+    /// The block was released, and is kept for its previous holder until the grace period ends.
     Released,
 }
 
 /// What happens to a released block.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ReclaimPolicy {
-    /// It is freed when its grace period ends.
+    /// The block is freed when its grace period ends.
     #[default]
     Delete,
-    /// It stays set aside for its previous holder until an operator reclaims it.
+    /// The block is kept for its previous holder until an operator reclaims it.
     Retain,
 }
 
-/// A pool's settings for leases and grace periods.
+/// A pool's settings for claim leases and grace periods.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolLifecycle {
     /// How long a released block is set aside for its previous holder. Default: 0.
@@ -34,9 +34,11 @@ pub struct PoolLifecycle {
     pub reclaim_policy: Option<ReclaimPolicy>,
     /// The longest grace period that a claim may request. Default: the pool's own grace period.
     pub max_grace_seconds: Option<u32>,
-    /// Whether a claim may request `Retain`. Default: only if that is the pool's own policy.
+    /// Whether a claim may request the reclaim policy `Retain`. By default it may only if the pool's own policy is
+    /// `Retain`.
     pub allow_retain: Option<bool>,
-    /// The longest lease, which is also the lease of a claim that requests none. If absent, leases are optional.
+    /// The longest lease that a claim may request, which is also the lease of a claim that requests none. If `None`,
+    /// leases are optional.
     pub max_ttl_seconds: Option<u32>,
     /// Whether a block in its grace period returns only to a claim of the same name, instead of to any claim of its owner.
     #[serde(with = "crate::versioned::v6")]
@@ -46,11 +48,11 @@ pub struct PoolLifecycle {
 /// A claim's settings for its lease and grace period. Absent fields default to the pool's.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimLifecycle {
-    /// The length of its lease.
+    /// The duration of the claim's lease.
     pub ttl_seconds: Option<u32>,
-    /// The length of its grace period.
+    /// The duration of the claim's grace period.
     pub grace_seconds: Option<u32>,
-    /// What happens to its block after the release.
+    /// What happens to the claim's block after the claim is released.
     pub reclaim_policy: Option<ReclaimPolicy>,
 }
 
@@ -77,7 +79,7 @@ impl PoolLifecycle {
     }
 }
 
-// Names of 0.2.0, which programs that use `ipam-client` may still have.
+// The names that these types had in 0.2.0, kept for programs that use `ipam-client`.
 #[doc(hidden)]
 pub use ClaimLifecycle as ClaimLife;
 #[doc(hidden)]

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::name::Owner;
 
-/// A program that finds its claims and pools by name, so that others must not rename or move them behind its back.
+/// A program that maintains claims or pools. It finds them by name, so other clients must not rename or move them
+/// without its knowledge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Manager {
     /// The CNI plugin.
@@ -13,14 +14,16 @@ pub enum Manager {
     Kubernetes,
     /// The Terraform provider.
     Terraform,
-    /// `ipam-kube node-cidrs`. The first segment of the owner is the name of its Kubernetes cluster.
+    /// The controller `ipam-kube node-cidrs`. In the claims and pools that it manages, the first segment of the owner
+    /// is the name of its Kubernetes cluster.
     NodeCidrs,
-    /// `ipam-kube load-balancers`. The first segment of the owner is the name of its controller. Added in version 7.
+    /// The controller `ipam-kube load-balancers`. In the claims and pools that it manages, the first segment of the
+    /// owner is the controller's name. Added in version 7.
     LoadBalancers,
 }
 
 impl Manager {
-    /// All of them.
+    /// All managers.
     pub const ALL: [Self; 5] = [
         Self::Cni,
         Self::Kubernetes,
@@ -29,7 +32,7 @@ impl Manager {
         Self::LoadBalancers,
     ];
 
-    /// Its name in the API.
+    /// The manager's name in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Cni => "CNI",
@@ -40,7 +43,8 @@ impl Manager {
         }
     }
 
-    /// The name under which the controller of a claim or pool reports, if it is for Nodes' CIDRs or for load balancers.
+    /// Returns the name under which the controller of a claim or pool sends its reports: the first segment of `owner`.
+    /// `None` unless the manager is `NodeCidrs` or `LoadBalancers`.
     pub fn controller(manager: Option<Self>, owner: Option<&Owner>) -> Option<&str> {
         let has_controller = matches!(manager, Some(Self::NodeCidrs | Self::LoadBalancers));
         owner.filter(|_| has_controller)?.as_str().split('/').next()

@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 /// The memory that one voter has for the state: allocations and other objects, and history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemoryBudget {
-    /// The voter.
+    /// The voter's node id.
     pub node: u64,
-    /// Its budget.
+    /// The number of bytes that the state may use on this voter.
     pub bytes: u64,
 }
 
-/// The memory of the state. It is computed from the records, so it is the same on every node.
+/// The memory that the state uses. It is computed from the records, so it is the same on every node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemoryUse {
     /// Bytes of everything but history.
@@ -21,7 +21,7 @@ pub struct MemoryUse {
 }
 
 impl MemoryBudget {
-    /// The size of the objects at which the alarm is raised.
+    /// The memory use of the objects (everything but history) at which the memory alarm is raised.
     pub fn objects_bytes_max(self) -> u64 {
         self.bytes.saturating_sub(self.history_bytes_min())
     }
@@ -48,7 +48,7 @@ impl MemoryBudget {
 }
 
 impl MemoryUse {
-    /// Objects and history.
+    /// The memory that objects and history use together.
     pub fn total_bytes(self) -> u64 {
         self.objects_bytes.saturating_add(self.history_bytes)
     }

@@ -1,6 +1,6 @@
 //! Validated string types for user input: names, owners and labels.
 //!
-//! They are parsed once at the API boundary, so other code can rely on their limits. Names and owners are
+//! The strings are parsed once at the API boundary, so other code can rely on their limits. Names and owners are
 //! reference-counted, so a record, its index entries, its events and its views share one copy of the string.
 
 use alloc::boxed::Box;
@@ -26,7 +26,7 @@ impl Name {
     /// Parses a name.
     ///
     /// # Errors
-    /// [`InvalidName`] when it is empty, too long, or has another character than allowed.
+    /// [`InvalidName`] if the text is empty, is too long, or has a character that is not allowed.
     pub fn new(text: &str) -> Result<Self, InvalidName> {
         let mut bytes = text.bytes();
         let first_fits = bytes
@@ -57,8 +57,8 @@ pub fn same_name_set(one: &[Name], other: &[Name]) -> bool {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InvalidName;
 
-/// The opaque key of a holder, `/`-separated, the widest part first: 1 to 1,024 bytes of printable
-/// ASCII without spaces, no empty segment.
+/// An owner: an opaque key that groups claims, such as `worker-1/pod-1`. It has non-empty segments separated by `/`,
+/// the most general first, and is 1 to 1,024 bytes of printable ASCII without spaces.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Owner(Arc<str>);
 
@@ -71,7 +71,7 @@ impl Owner {
     /// Parses an owner key.
     ///
     /// # Errors
-    /// [`InvalidOwner`] when it is empty, too long, has an empty segment or another character.
+    /// [`InvalidOwner`] if the text is empty, is too long, or has an empty segment or a character that is not allowed.
     pub fn new(text: &str) -> Result<Self, InvalidOwner> {
         let fits = text.len() <= OWNER_BYTES_MAX
             && text.split('/').all(|segment| !segment.is_empty())
@@ -180,7 +180,7 @@ pub type Labels = BTreeMap<Box<str>, Box<str>>;
 pub const LABELS_MAX: usize = 64;
 /// Longest label key, in bytes; the shortest is one byte.
 pub const LABEL_KEY_BYTES_MAX: usize = 63;
-/// Longest label value, in bytes; it may be empty.
+/// Maximum length of a label's value, in bytes. A value may be empty.
 pub const LABEL_VALUE_BYTES_MAX: usize = 255;
 /// Longest description, in bytes.
 pub const DESCRIPTION_BYTES_MAX: usize = 1_024;

@@ -2,8 +2,8 @@
 //!
 //! The fields and their meaning follow the result type of the CNI specification 1.1.0.
 //!
-//! 1. Each of the four is inherited separately. If absent, it comes from the parent pool. If present, even empty, it
-//!    overrides the parent's, so a child pool can have no routes.
+//! 1. Each of the four settings is inherited separately. A setting that is absent comes from the parent pool. A setting
+//!    that is present, even if empty, overrides the parent's, so a child pool can have no routes.
 //! 2. Inheritance is resolved on each read. An edit applies at once to all claims below the pool, and nothing is copied
 //!    into claims or child pools.
 //! 3. The configuration is stored once, in the pool; the views of its claims share it.
@@ -21,15 +21,15 @@ use super::prefix::{Address, Family, Prefix, is_link_local};
 pub const ROUTES_MAX: usize = 64;
 /// Maximum number of nameservers, of search domains and of resolver options per pool.
 pub const DNS_ENTRIES_MAX: usize = 16;
-/// Longest domain, in bytes; the shortest is one byte.
+/// Maximum length of a DNS domain, in bytes. The minimum is one byte.
 pub const DOMAIN_BYTES_MAX: usize = 253;
-/// Longest option of a resolver, in bytes; the shortest is one byte.
+/// Maximum length of a DNS resolver option, in bytes. The minimum is one byte.
 pub const DNS_OPTION_BYTES_MAX: usize = 255;
 /// Maximum number of parameters per pool. Their keys and values have the same limits as labels.
 pub const PARAMETERS_MAX: usize = 16;
 /// The largest MTU: the longest packet (RFC 791 §3.1).
 pub const MTU_MAX: u32 = 65_535;
-/// The largest maximum segment size: the option has 16 bits (RFC 9293 §3.7.1).
+/// The upper limit of a route's `advmss` (TCP maximum segment size). The TCP option has 16 bits (RFC 9293 §3.7.1).
 pub const ADVMSS_MAX: u32 = 65_535;
 /// The largest scope of a route: the kernel has 8 bits for it.
 pub const SCOPE_MAX: u32 = 255;
@@ -77,7 +77,8 @@ pub struct Route {
 }
 
 impl Route {
-    /// The key that must be unique among a pool's routes, because the kernel accepts only one route for it.
+    /// Returns the route's destination, table and priority. This key must be unique among a pool's routes, because the
+    /// kernel accepts only one route for each key.
     pub fn uniqueness_key(&self) -> (Prefix, Option<u32>, Option<u32>) {
         (self.dst, self.table, self.priority)
     }
@@ -105,13 +106,15 @@ impl NetworkConfig {
             .filter_map(|route| route.gw)
     }
 
-    /// The first route that a host in this subnet cannot add, because its next hop is not on the link, not link-local, and not
-    /// reached directly by an earlier route. Routes of the other family are for the host's other address.
+    /// Returns the first route that a host in `subnet` cannot add, because its next hop is not on the link, not
+    /// link-local, and not reached directly by an earlier route. Ignores routes of the other address family, which are
+    /// for the host's address of that family.
     pub fn first_unreachable_route(&self, subnet: Prefix) -> Option<&Route> {
         let mut on_link = Vec::from([subnet]);
         let routes = self.routes.as_deref()?.iter();
         for route in routes.filter(|it| it.dst.family() == subnet.family()) {
-            // The kernel does not resolve a next hop through another one, such as that of the default route.
+            // Only a route without a next hop makes its destination directly reachable. The kernel does not resolve a
+            // next hop through another next hop, such as the default route's gateway.
             match route.gw.filter(|hop| !hop.is_unspecified()) {
                 None if route.dst.length() > 0 || route.scope == Some(SCOPE_LINK) => {
                     on_link.push(route.dst);
@@ -136,7 +139,7 @@ impl NetworkConfig {
             && self.parameters.is_some()
     }
 
-    /// Fills the absent fields from `above`.
+    /// Fills the absent fields from `above`, the configuration of an ancestor pool.
     pub fn inherit_unset_fields(&mut self, above: &Self) {
         let Self {
             routes,
@@ -151,6 +154,6 @@ impl NetworkConfig {
     }
 }
 
-// Names of 0.2.0, which programs that use `ipam-client` may still have.
+// The name that this type had in 0.2.0, kept for programs that use `ipam-client`.
 #[doc(hidden)]
 pub use NetworkConfig as Handout;

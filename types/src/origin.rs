@@ -4,20 +4,20 @@ use serde::{Deserialize, Serialize};
 
 use super::name::Name;
 
-/// How a pool was created. It identifies the pool under later names, and as an alias.
+/// A pool's original name and creation time, which identify the pool after it has been renamed or has become an alias.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolOrigin {
-    /// Its first name.
+    /// The name with which the pool was created.
     pub name: Name,
-    /// When it was created.
+    /// When the pool was created.
     pub created_at_ms: u64,
 }
 
-/// The first allocation of a claim. It identifies the claim after a growth, a handover or a rename.
+/// The first allocation of a claim, which identifies the claim after a growth, a handover or a rename.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimOrigin {
-    /// Its generation.
+    /// The generation of the claim's first allocation.
     pub generation: u64,
-    /// When it was allocated.
+    /// When the claim's first allocation was made.
     pub allocated_at_ms: u64,
 }

@@ -26,7 +26,7 @@ pub struct OwnerRelease {
 pub enum OwnerHoldings {
     /// An owner's allocations made at or before a revision, so that a late retry frees nothing newer.
     Owned(OwnedBefore),
-    /// Exactly these. One that has already ended counts as a success.
+    /// Exactly the listed allocations. An allocation that has already ended counts as a success.
     Listed(Vec<HoldingRef>),
 }
 
@@ -35,21 +35,22 @@ pub enum OwnerHoldings {
 pub struct OwnedBefore {
     /// The owner or owners.
     pub owners: OwnerMatch,
-    /// Newer allocations are not released. It must not exceed the current revision.
+    /// Only allocations made at or before this revision are released. It must not exceed the current revision.
     pub as_of_revision: u64,
-    /// Releases at most this many (1 to [`RELEASE_BLOCKS_MAX`]), in address order. Without a limit, releases all of
-    /// them, or none if they exceed that maximum.
+    /// The maximum number of allocations to release (1 to [`RELEASE_BLOCKS_MAX`]), in address order. With `None`, the
+    /// request releases all of them, or nothing if they exceed that maximum.
     pub limit: Option<u32>,
-    /// Only allocations directly in these pools, not in their children. If empty, in any pool.
+    /// Restricts the release to allocations directly in these pools, not in their child pools. If empty, any pool
+    /// matches.
     pub pools: Vec<PoolRef>,
 }
 
-/// An owner, or all under a prefix.
+/// Selects one owner, or all owners under a prefix.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OwnerMatch {
     /// Exactly this owner.
     Exact(Owner),
-    /// This owner, and all owners that begin with its segments.
+    /// This owner, and all owners that begin with its segments: `a` matches `a` and `a/b`.
     Prefix(Owner),
 }
 
@@ -66,13 +67,13 @@ impl OwnerMatch {
 /// Identifies one allocation by its block and generation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HoldingRef {
-    /// The pool's tenant, if it is another tenant.
+    /// The tenant of the allocation's pool; `None` if it is the caller's own tenant.
     pub tenant: Option<Name>,
-    /// The routing domain.
+    /// The address space (routing domain) of the block.
     pub space: Name,
-    /// The block.
+    /// The allocation's block.
     pub cidr: Prefix,
-    /// The generation.
+    /// The allocation's generation.
     pub generation: u64,
 }
 
@@ -94,10 +95,10 @@ pub struct OwnerReleased {
 pub struct PoolTally {
     /// The pool's tenant.
     pub tenant: Name,
-    /// The pool.
+    /// The pool's name.
     pub pool: Name,
-    /// Its family.
+    /// The pool's address family.
     pub family: Family,
-    /// How many.
+    /// The number of allocations that were released in the pool.
     pub released: u64,
 }

@@ -15,7 +15,7 @@ use super::range::Range;
 
 /// The default priority of a pool.
 pub const PRIORITY_DEFAULT: u16 = 100;
-/// Highest priority of a pool.
+/// The largest value that a pool's priority may have.
 pub const PRIORITY_MAX: u16 = 1_000;
 /// The default routing domain of a root pool.
 pub const SPACE_DEFAULT: &str = "default";
@@ -23,20 +23,20 @@ pub const SPACE_DEFAULT: &str = "default";
 /// Which other tenants may allocate claims and child pools from a pool.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Sharing {
-    /// None: it is private.
+    /// No other tenant may use the pool.
     #[default]
     Private,
-    /// These tenants, which need not exist yet.
+    /// The named tenants may use the pool. They need not exist yet.
     With(BTreeSet<Name>),
-    /// All.
+    /// All tenants may use the pool.
     Everyone,
 }
 
 impl Sharing {
-    /// Maximum number of named tenants.
+    /// Maximum number of tenants with which a pool can be shared by name.
     pub const TENANTS_MAX: usize = 1_000;
 
-    /// Shared with these tenants; private if there are none.
+    /// Returns the setting that shares a pool with `tenants`, or `Private` if the set is empty.
     pub fn with(tenants: BTreeSet<Name>) -> Self {
         if tenants.is_empty() {
             Self::Private
@@ -54,12 +54,12 @@ impl Sharing {
         }
     }
 
-    /// Whether every tenant that this allows is allowed by the other too.
+    /// Whether `other` allows every tenant that `self` allows.
     pub fn is_subset_of(&self, other: &Self) -> bool {
         self.intersection(other) == *self
     }
 
-    /// The tenants that both allow.
+    /// Returns the setting that allows only the tenants that both `self` and `other` allow.
     #[must_use]
     pub fn intersection(&self, other: &Self) -> Self {
         match self {
@@ -73,14 +73,16 @@ impl Sharing {
     }
 }
 
-/// A former name for addresses of a pool. Claims and reads may still use it. The parts of a split pool share one.
+/// A former pool's name, which claims and reads may still use for the addresses that the former pool had. The parts of
+/// a split pool share one alias.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alias {
-    /// The name.
+    /// The former pool's name.
     pub name: Name,
-    /// The addresses of the pool that the former pool had, as the fewest blocks and by address.
+    /// The addresses of the current pool that belonged to the former pool, as the fewest possible blocks, sorted by
+    /// address.
     pub cidrs: Vec<Prefix>,
-    /// The other tenants that may use the name.
+    /// The other tenants that may use the alias.
     pub shared_with: Sharing,
 }
 
@@ -97,19 +99,20 @@ impl Alias {
 /// How a pool chooses among the suitable free blocks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Strategy {
-    /// The one with the lowest address.
+    /// Chooses the free block with the lowest address.
     #[default]
     FirstFit,
-    /// The one in the smallest hole, which preserves large holes; the lowest on a tie.
+    /// Chooses a block in the smallest free area that fits, which preserves large free areas. The lowest address wins a
+    /// tie.
     BestFit,
-    /// The next one after the last allocation, which delays the reuse of freed blocks.
+    /// Chooses the next free block after the last allocation, which delays the reuse of freed blocks.
     NextFit,
-    /// The lowest one in the least utilized CIDR.
+    /// Chooses the lowest free block in the pool's least utilized CIDR.
     LeastUtilized,
 }
 
 impl Strategy {
-    /// All of them.
+    /// All strategies.
     pub const ALL: [Self; 4] = [
         Self::FirstFit,
         Self::BestFit,
@@ -132,18 +135,18 @@ impl fmt::Display for Strategy {
 /// Where a pool's address space comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PoolSource {
-    /// Specified by the user.
+    /// A root pool, whose CIDRs the user specifies.
     Root {
         /// The routing domain; [`SPACE_DEFAULT`] when absent.
         space: Option<Name>,
-        /// One or more, of one family.
+        /// The pool's CIDRs: at least one, all of the same address family.
         cidrs: Vec<PoolCidr>,
     },
-    /// Carved from another pool in the same write.
+    /// A child pool, whose block is allocated from its parent in the write that creates the child.
     Child {
-        /// The parent.
+        /// The parent pool.
         parent: PoolRef,
-        /// The next free block of a length, or a stated one.
+        /// Which block the child gets from its parent: the next free block of a length, or an exact block.
         block: ChildBlock,
     },
 }
@@ -151,28 +154,28 @@ pub enum PoolSource {
 /// One CIDR of a root pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolCidr {
-    /// The block.
+    /// The CIDR's addresses.
     pub cidr: Prefix,
-    /// Its own on-link prefix.
+    /// The on-link prefix of this CIDR, if it has its own instead of the pool's.
     pub subnet: Option<Prefix>,
-    /// Its own gateway.
+    /// The gateway of this CIDR, if it has its own instead of the pool's.
     pub gateway: Option<Gateway>,
 }
 
 /// One CIDR of an exported pool, with the settings that it had resolved or inherited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExportedCidr {
-    /// The block.
+    /// The CIDR's addresses.
     pub cidr: Prefix,
-    /// The on-link prefix.
+    /// The on-link prefix that the CIDR had at the export.
     pub subnet: Prefix,
-    /// The gateway.
+    /// The gateway address that the CIDR had at the export, if any.
     pub gateway: Option<Address>,
     /// The settings that child pools and wider claims inherit.
     pub inherited: Inherited,
 }
 
-/// The settings of a pool's CIDR that pass to the child pools and wider claims in it.
+/// The settings that a pool's CIDR passes on to its child pools, and to its claims of more than one address.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inherited {
     /// The gateway setting of the pool or an ancestor.
@@ -184,14 +187,14 @@ pub struct Inherited {
 /// Which block a child pool gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChildBlock {
-    /// The next free one of this length.
+    /// The parent's next free block of this prefix length.
     Length(u8),
-    /// Exactly this one.
+    /// Exactly this block.
     Cidr(Prefix),
 }
 
 impl ChildBlock {
-    /// The block, if it is an exact one.
+    /// The requested block; `None` if only a prefix length is requested.
     pub fn cidr(self) -> Option<Prefix> {
         match self {
             Self::Length(_) => None,
@@ -203,9 +206,9 @@ impl ChildBlock {
 /// A pool by name, in the caller's tenant unless another is named.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PoolRef {
-    /// Its tenant, if it is another tenant's shared pool.
+    /// The pool's tenant, if the pool is another tenant's shared pool.
     pub tenant: Option<Name>,
-    /// Its name.
+    /// The pool's name.
     pub name: Name,
 }
 
@@ -216,17 +219,18 @@ pub struct Exclusion {
     pub first: Address,
     /// The last address, not below the first.
     pub last: Address,
-    /// Why; may be empty.
+    /// Why the addresses are excluded; may be empty.
     pub reason: Box<str>,
-    /// As the user wrote it, so that it is shown back in the same form.
+    /// The range as the user wrote it, so that responses show it in the same form.
     pub text: Box<str>,
-    /// Who excluded the addresses. The state machine sets it, whatever a request says.
+    /// Whether a user or ipamd excluded the addresses, and why. The state machine sets this field, whatever a request
+    /// says.
     #[serde(with = "crate::versioned::v6")]
     pub kind: ExclusionKind,
 }
 
 impl Exclusion {
-    /// Its addresses.
+    /// The excluded addresses.
     pub fn range(&self) -> Range {
         Range {
             first: self.first,
@@ -238,13 +242,14 @@ impl Exclusion {
 /// Where an exclusion comes from.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ExclusionKind {
-    /// It is an ordinary entry of the pool's list.
+    /// An ordinary entry of the pool's list of exclusions.
     Listed,
-    /// ipamd has added it for a former address.
+    /// An exclusion that ipamd added for a former address, such as an old gateway.
     Former(FormerUse),
-    /// It stands for one of the pool's [`EndReservations`], and is not stored.
+    /// An exclusion that stands for one of the pool's [`EndReservations`]. It is not stored.
     CidrEnd,
-    /// It is part of a request, or was stored before state version 6, when only its reason could tell.
+    /// An exclusion that is part of a request, or was stored before state version 6. In those versions, only an
+    /// exclusion's `reason` showed its kind.
     #[default]
     Untyped,
 }
@@ -252,14 +257,14 @@ pub enum ExclusionKind {
 /// Addresses that a DHCP server leases to its clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DhcpRange {
-    /// The addresses.
+    /// The addresses that the DHCP server may lease.
     pub range: Range,
-    /// As the user wrote it, so that it is shown back in the same form.
+    /// The range as the user wrote it, so that responses show it in the same form.
     pub text: Box<str>,
 }
 
 impl DhcpRange {
-    /// Maximum number of DHCP ranges per pool, and of former ones.
+    /// Maximum number of DHCP ranges per pool. The same limit applies to former DHCP ranges.
     pub const PER_POOL_MAX: usize = 256;
 }
 
@@ -279,7 +284,7 @@ pub enum Gateway {
     First,
     /// The last usable address of the subnet.
     Last,
-    /// This one: in the subnet, or link-local.
+    /// Exactly this address, which must be in the subnet or link-local.
     Address(Address),
     /// No gateway, even if the parent has one. Since state version 4.
     Off,
@@ -288,15 +293,15 @@ pub enum Gateway {
 /// Blocks at the two ends of each of a pool's CIDRs that are never allocated.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndReservations {
-    /// The number of blocks at the start.
+    /// The number of reserved blocks at the start of each CIDR.
     pub leading: u16,
-    /// The number of blocks at the end.
+    /// The number of reserved blocks at the end of each CIDR.
     pub trailing: u16,
-    /// The prefix length of each block. Default: a single address.
+    /// The prefix length of each reserved block. Default: a single address.
     pub unit_prefix_length: Option<u8>,
 }
 
 impl EndReservations {
-    /// Maximum number of blocks at each end.
+    /// Maximum number of reserved blocks at each end of a CIDR.
     pub const UNITS_MAX: u16 = 1_024;
 }

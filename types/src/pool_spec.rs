@@ -1,6 +1,7 @@
 //! The fields of a pool: their declaration, defaults, edits and comparison.
 //!
-//! Every list here is exhaustive, so a new field does not compile until each has it. See `CONTRIBUTING.md`.
+//! Every list of fields in this module is exhaustive, so a new field does not compile until each list includes it. See
+//! `CONTRIBUTING.md`.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -28,11 +29,11 @@ use crate::versioned::FIRST;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct PoolSpec {
-    /// The tenant that will own it.
+    /// The tenant that will own the pool.
     pub tenant: Name,
-    /// Its name.
+    /// The pool's name.
     pub name: Name,
-    /// Root or child.
+    /// Where the pool's addresses come from: its own CIDRs (a root pool) or a parent pool (a child pool).
     pub source: PoolSource,
     /// If set, the pool's CIDRs must have this family.
     pub family: Option<Family>,
@@ -46,17 +47,17 @@ pub struct PoolSpec {
     pub default_prefix_length: Option<u8>,
     /// How the next free block is chosen.
     pub strategy: Strategy,
-    /// In a pool of single addresses, reserves those that hosts cannot use: the network and broadcast addresses in
-    /// IPv4, and the subnet-router anycast address in IPv6.
+    /// Whether a pool of single addresses reserves the addresses that hosts cannot use: the network and broadcast
+    /// addresses in IPv4, and the subnet-router anycast address in IPv6.
     pub usable_only: bool,
-    /// Every CIDR is RFC 1918 or RFC 4193.
+    /// Whether every CIDR of the pool must be private (RFC 1918 or RFC 4193).
     pub private_only: bool,
     /// Whether the pool is draining, and accepts no new allocations.
     pub drain: bool,
-    /// Which other tenants may allocate from it.
+    /// Which other tenants may allocate from the pool.
     pub shared_with: Sharing,
-    /// Its rank among the pools that match a selector, the lowest first: 0 to
-    /// [`PRIORITY_MAX`](super::pool::PRIORITY_MAX).
+    /// The pool's rank among the pools that match a claim's selector, from 0 to
+    /// [`PRIORITY_MAX`](super::pool::PRIORITY_MAX). The lowest is tried first.
     pub priority: u16,
     /// The addresses that are excluded from allocation.
     pub exclude: Vec<Exclusion>,
@@ -64,72 +65,76 @@ pub struct PoolSpec {
     pub subnet: Option<Prefix>,
     /// The gateway that a holder configures.
     pub gateway: Option<Gateway>,
-    /// The network configuration that is returned with its claims.
+    /// The network configuration that is returned with the pool's claims.
     pub network_config: NetworkConfig,
-    /// Its settings for leases and grace periods.
+    /// The pool's settings for claim leases and grace periods.
     pub lifecycle: PoolLifecycle,
-    /// Its labels.
+    /// The pool's labels.
     pub labels: Labels,
-    /// Its annotations.
+    /// The pool's annotations.
     pub annotations: Labels,
-    /// Its description.
+    /// The pool's description.
     pub description: Box<str>,
     /// If set, a child pool that stays empty for this long is deleted, and its block returns to the parent.
     #[serde(with = "crate::versioned::v3")]
     pub keep_empty_seconds: Option<u32>,
-    /// Spreads the blocks over the pool, so that each can grow in place (RFC 3531).
+    /// Whether allocations are spread over the pool, so that each block can grow in place (RFC 3531).
     #[serde(with = "crate::versioned::v4")]
     pub sparse: bool,
-    /// All blocks of a child pool, if it lists them as a root does. `source` then names the first.
+    /// All blocks of a child pool, if its request lists CIDRs as a root pool's does. `source` then names the first
+    /// block.
     #[serde(with = "crate::versioned::v4")]
     pub child_cidrs: Vec<PoolCidr>,
-    /// Its former names, by name. Only a change of the plan adds one to an existing pool.
+    /// The pool's former names, sorted by name. Only a change of the address plan adds an alias to an existing pool.
     #[serde(with = "crate::versioned::v4")]
     pub aliases: Vec<Alias>,
-    /// The classes that it offers.
+    /// The classes that the pool offers: claims of these classes may be served from it.
     #[serde(with = "crate::versioned::v4")]
     pub classes: Vec<Name>,
-    /// The roles and values that a claim of a class must have to be served from it.
+    /// The scope roles and values, such as `location=fra`, that a claim of a class must have to be served from the
+    /// pool.
     #[serde(with = "crate::versioned::v4")]
     pub scope: Labels,
-    /// The class whose carved pool for `scope` it is.
+    /// For a carved pool: the class for which the pool was carved. `scope` says for which of the class's scopes.
     #[serde(with = "crate::versioned::v4")]
     pub carved_for: Option<Name>,
-    /// The blocks that it reserves at the ends of each CIDR.
+    /// The blocks that the pool reserves at the ends of each CIDR.
     #[serde(with = "crate::versioned::v4")]
     pub reservations: Option<EndReservations>,
-    /// The longest time for which a block is kept under `Retain`.
+    /// The longest time for which a released block is kept under the reclaim policy `Retain`.
     #[serde(with = "crate::versioned::v4")]
     pub max_retention_seconds: Option<u32>,
-    /// Whether it may choose the network, broadcast and anycast addresses for hosts, although it has a gateway.
+    /// Whether the pool may choose the network, broadcast and anycast addresses for hosts, even if it has a gateway.
     #[serde(with = "crate::versioned::v5")]
     pub all_addresses: bool,
-    /// For an import: its CIDRs as they were exported. A parent of the same tenant then accepts the pool even against its
-    /// policy. They are not stored here.
+    /// For an import: the pool's CIDRs as they were exported. A parent of the same tenant then accepts the pool even
+    /// against the parent's policy. This field is not stored.
     #[serde(with = "crate::versioned::v5")]
     pub exported: Vec<ExportedCidr>,
-    /// The program that manages it. If a request names none, the pool's [legacy keys](crate::legacy) may.
+    /// The program that manages the pool. If a request names no manager, the pool's [legacy keys](crate::legacy) may
+    /// name one.
     #[serde(with = "crate::versioned::v6")]
     pub manager: Option<Manager>,
     /// The ranges that a DHCP server leases from.
     #[serde(with = "crate::versioned::v6")]
     pub dhcp_ranges: Vec<DhcpRange>,
-    /// The names by which the hosts that it has taken in know their pool.
+    /// For an inserted pool: the names of the pools from which it took over claims. The holders of those claims still
+    /// use these names in their requests.
     #[serde(with = "crate::versioned::v6")]
     pub taken_from: BTreeSet<Name>,
-    /// For an import: its former addresses. `None` for an export of 0.4.0 or earlier. They are not stored here.
+    /// For an import: the pool's former addresses. `None` for an export of 0.4.0 or earlier. This field is not stored.
     #[serde(with = "crate::versioned::v6")]
     pub former_addresses: Option<Vec<FormerAddresses>>,
-    /// The load balancer controllers that may claim from it and from its descendants.
+    /// The load balancer controllers that may claim from the pool and from its descendants.
     #[serde(with = "crate::versioned::v7")]
     pub controllers: Vec<Name>,
-    /// Its VLAN ID, domain and ranges.
+    /// The pool's VLAN ID, layer 2 domain and VLAN ranges.
     #[serde(with = "crate::versioned::v7")]
     pub vlan: VlanSettings,
 }
 
 impl PoolSpec {
-    /// A pool with defaults for everything but its address space.
+    /// Creates the specification of a pool, with defaults for all optional fields.
     pub fn new(tenant: Name, name: Name, source: PoolSource) -> Self {
         Self {
             tenant,
@@ -174,45 +179,48 @@ impl PoolSpec {
         }
     }
 
-    /// The VLAN ID that a stored pool does not merely inherit.
+    /// The VLAN ID that a stored pool has itself; `None` if it has none or only inherits one.
     pub fn own_vlan(&self) -> Option<u16> {
         vlan_id_in_text(self.vlan_text()?)
     }
 
-    /// Its own parameter `vlan`, or else that label. Both agree with the field, if that is set.
+    /// The pool's own parameter `vlan`, or else its label `vlan`. If the pool has a typed VLAN ID, both texts agree
+    /// with it.
     pub fn vlan_text(&self) -> Option<&str> {
         self.vlan_parameter().or_else(|| self.vlan_label())
     }
 
-    /// Its label `vlan`.
+    /// The value of the pool's label `vlan`.
     pub fn vlan_label(&self) -> Option<&str> {
         self.labels.get(VLAN_KEY).map(|it| &**it)
     }
 
-    /// Its own parameter `vlan`.
+    /// The value of the pool's own parameter `vlan`, ignoring inherited parameters.
     pub fn vlan_parameter(&self) -> Option<&str> {
         let parameters = self.network_config.parameters.as_ref()?;
         parameters.get(VLAN_KEY).map(|it| &**it)
     }
 
-    /// The alias of that name.
+    /// The pool's alias with this name, if it has one.
     pub fn alias(&self, name: &Name) -> Option<&Alias> {
         self.aliases.iter().find(|alias| alias.name == *name)
     }
 
-    /// Whether the name is the pool's own, or its alias for at least a part of the block.
+    /// Whether `name` is the pool's own name, or an alias of the pool that covers at least a part of `block`.
     pub fn matches_name_or_alias(&self, name: &Name, block: Prefix) -> bool {
         let overlaps = |alias: &Alias| alias.cidrs.iter().any(|cidr| cidr.overlaps(block));
         self.name == *name || self.alias(name).is_some_and(overlaps)
     }
 
-    /// For each field that can be compared without the pool's blocks: its name in the API, and whether `other` has the same
-    /// value. A rejection names the first difference, so a new field goes last.
+    /// Compares two pools field by field. Returns each field's name in the API, and whether `other` has the same value.
+    /// Leaves out the fields that cannot be compared without the pool's blocks. A rejection names the first difference,
+    /// so a new field goes last.
     pub fn equality_by_field(&self, other: &Self) -> impl Iterator<Item = (&'static str, bool)> {
         let Self {
             tenant: _,
             name: _,
-            // `state::pools::difference` compares these with the defaults that follow from the pool's blocks.
+            // `state::pools::difference` compares the next six fields, because their defaults follow from the pool's
+            // blocks.
             source: _,
             family: _,
             owner: _,
@@ -250,7 +258,8 @@ impl PoolSpec {
             keep_empty_seconds,
             sparse,
             child_cidrs: _,
-            // A request that was sent before a change of the plan does not know them.
+            // Ignore the aliases: a retry of a request that was first sent before a change of the address plan cannot
+            // know them.
             aliases: _,
             classes,
             scope,
@@ -292,7 +301,8 @@ impl PoolSpec {
                 lifecycle.retain_allowed() == theirs.retain_allowed(),
             ),
             ("maxTtlSeconds", *max_ttl_seconds == theirs.max_ttl_seconds),
-            // Before the labels, which repeat it. No earlier state version can differ here.
+            // Compare the VLAN ID before the labels, which repeat it, so that a rejection names `vlan`. In earlier
+            // state versions the IDs never differ, so their rejections stay the same.
             ("vlan", *id == other.vlan.id),
             ("labels", *labels == other.labels),
             ("annotations", *annotations == other.annotations),
@@ -331,24 +341,25 @@ impl PoolSpec {
     }
 }
 
-/// One field of a pool.
+/// A change to one field of a pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PoolChange {
-    /// Immutable.
+    /// The pool's name cannot be edited. An edit may repeat the current value; any other value is refused.
     Name(Option<Name>),
-    /// Immutable.
+    /// The address space cannot be edited. An edit may repeat the current value; any other value is refused.
     Space(Option<Name>),
-    /// Immutable.
+    /// The address family cannot be edited. An edit may repeat the current value; any other value is refused.
     Family(Option<Family>),
-    /// Immutable.
+    /// The parent cannot be edited. An edit may repeat the current value, so that a client can send back a pool that it
+    /// has read; any other value is refused.
     Parent(Option<PoolRef>),
-    /// Immutable.
+    /// A child pool's prefix length cannot be edited. An edit may repeat the current value; any other value is refused.
     PrefixLength(Option<u8>),
-    /// Immutable: the block of a child.
+    /// A child pool's block cannot be edited. An edit may repeat the current value; any other value is refused.
     Cidr(Option<Prefix>),
-    /// Immutable.
+    /// The pool's owner cannot be edited. An edit may repeat the current value; any other value is refused.
     Owner(Option<Owner>),
-    /// The CIDRs of a root pool. New ones are added, and omitted ones are removed.
+    /// Replaces the CIDRs of a root pool: new CIDRs are added, and omitted CIDRs are removed.
     Cidrs(Vec<PoolCidr>),
     /// The minimum prefix length.
     MinPrefixLength(Option<u8>),
@@ -358,95 +369,97 @@ pub enum PoolChange {
     DefaultPrefixLength(Option<u8>),
     /// The allocation strategy.
     Strategy(Strategy),
-    /// Whether unusable addresses are reserved.
+    /// Whether the pool reserves the addresses that hosts cannot use, such as the broadcast address.
     UsableOnly(bool),
-    /// Every CIDR is private.
+    /// Whether every CIDR of the pool must be private (RFC 1918 or RFC 4193).
     PrivateOnly(bool),
     /// Whether the pool is draining.
     Drain(bool),
-    /// Which other tenants may allocate from it.
+    /// Which other tenants may allocate from the pool.
     SharedWith(Sharing),
-    /// Its rank among the pools that match a selector.
+    /// The pool's rank among the pools that match a claim's selector.
     Priority(u16),
-    /// The excluded addresses.
+    /// Replaces the list of addresses that are excluded from allocation.
     Exclude(Vec<Exclusion>),
-    /// The on-link prefix.
+    /// The on-link prefix that the pool's holders configure.
     Subnet(Option<Prefix>),
-    /// The gateway.
+    /// The gateway that the pool's holders configure.
     Gateway(Option<Gateway>),
-    /// The complete list of routes. Here and in the next three variants, `None` inherits the parent's value.
+    /// Replaces the list of routes. `None` inherits the parent's routes.
     Routes(Option<Vec<Route>>),
-    /// Changes to the DNS configuration.
+    /// Changes the DNS configuration. `None` inherits the parent's configuration.
     Dns(Option<Vec<DnsChange>>),
-    /// The MTU of a holder's interface.
+    /// The MTU of a holder's interface. `None` inherits the parent's MTU.
     Mtu(Option<u32>),
-    /// Changes to the opaque parameters.
+    /// Changes the opaque parameters. `None` inherits the parent's parameters.
     Parameters(Option<LabelsChange>),
-    /// The grace period of blocks that are released from now on.
+    /// The grace period of blocks that are released after the edit.
     GraceSeconds(Option<u32>),
     /// The reclaim policy.
     ReclaimPolicy(Option<ReclaimPolicy>),
-    /// The longest grace period that a claim may request from now on.
+    /// The longest grace period that a claim may request after the edit.
     MaxGraceSeconds(Option<u32>),
-    /// Whether a claim may request `Retain` from now on.
+    /// Whether a claim may request the reclaim policy `Retain` after the edit.
     AllowRetain(Option<bool>),
-    /// The longest lease from now on.
+    /// The longest lease that a claim may get after the edit.
     MaxTtlSeconds(Option<u32>),
-    /// Its labels.
+    /// Changes the pool's labels.
     Labels(LabelsChange),
-    /// Its annotations.
+    /// Changes the pool's annotations.
     Annotations(LabelsChange),
-    /// Its description.
+    /// Replaces the pool's description.
     Description(Box<str>),
     /// How long an empty child pool stays before it is deleted.
     KeepEmptySeconds(Option<u32>),
-    /// Whether blocks are spread over the pool from now on.
+    /// Whether later allocations are spread over the pool, so that each block can grow in place.
     Sparse(bool),
-    /// The classes that it offers.
+    /// Replaces the list of classes that the pool offers.
     Classes(Vec<Name>),
-    /// The roles of its scope. Immutable in a carved pool.
+    /// Changes the pool's scope, such as `location=fra`. The scope of a carved pool cannot be changed.
     Scope(LabelsChange),
-    /// Immutable.
+    /// The class for which a pool was carved cannot be edited. An edit may only repeat the current value.
     CarvedFor(Option<Name>),
-    /// The blocks that it reserves at its ends.
+    /// Changes the blocks that the pool reserves at the ends of each CIDR.
     Reservations(Option<Vec<ReservationsChange>>),
-    /// The longest retention of blocks that are released from now on.
+    /// The longest time for which a block that is released after the edit is kept under the reclaim policy `Retain`.
     MaxRetentionSeconds(Option<u32>),
     /// Whether the network, broadcast and anycast addresses may be chosen for hosts.
     AllAddresses(bool),
-    /// Whether blocks return only to claims of the same name.
+    /// Whether a block in its grace period returns only to a claim of the same name, instead of to any claim of its
+    /// owner.
     ReturnByName(bool),
-    /// Its manager.
+    /// The program that manages the pool.
     Manager(Option<Manager>),
-    /// All its DHCP ranges.
+    /// Replaces the pool's DHCP ranges.
     DhcpRanges {
-        /// The ranges.
+        /// The new DHCP ranges.
         ranges: Vec<DhcpRange>,
-        /// How long the addresses that leave a range stay reserved; `None` until they are reclaimed.
+        /// How long addresses that are removed from a DHCP range stay reserved. `None` keeps them reserved until they
+        /// are reclaimed.
         grace_seconds: Option<u32>,
     },
     /// Frees the former addresses in these ranges.
     Reclaim(Vec<Range>),
-    /// All its former addresses, as an export has them.
+    /// Sets all former addresses of the pool, as an export lists them.
     FormerAddresses(Vec<FormerAddresses>),
-    /// The names that it has taken hosts from, as an export has them.
+    /// Sets the names of the pools from which this pool took over claims, as an export lists them.
     TakenFrom(BTreeSet<Name>),
-    /// All its load balancer controllers.
+    /// Replaces the list of load balancer controllers that may claim from the pool.
     Controllers(Vec<Name>),
-    /// Its VLAN ID.
+    /// The pool's VLAN ID.
     Vlan(Option<VlanChoice>),
-    /// Its layer 2 domain.
+    /// The pool's layer 2 domain, within which VLAN IDs are unique.
     VlanDomain(Option<Name>),
-    /// All its VLAN ranges.
+    /// Replaces the pool's ranges of VLAN IDs.
     VlanRanges(Vec<VlanRange>),
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
 impl PoolChange {
-    /// Sets the field in `spec`.
+    /// Applies this change to `spec`, except for the changes that `state::pools::edit` handles.
     pub fn apply_to(&self, spec: &mut PoolSpec) {
         match self {
-            // `state::pools::edit` checks or merges these.
+            // Nothing to set here: `state::pools::edit` checks or merges these changes.
             Self::Name(_)
             | Self::Space(_)
             | Self::Family(_)
@@ -564,7 +577,7 @@ impl PoolChange {
     }
 }
 
-/// Whether both exclude the same ranges for the same reasons, regardless of order and notation.
+/// Whether two lists exclude the same ranges for the same reasons, regardless of order and notation.
 fn same_exclusions(one: &[Exclusion], other: &[Exclusion]) -> bool {
     fn exclusions_as_set(exclusions: &[Exclusion]) -> BTreeSet<(Address, Address, &str)> {
         exclusions
@@ -575,7 +588,7 @@ fn same_exclusions(one: &[Exclusion], other: &[Exclusion]) -> bool {
     exclusions_as_set(one) == exclusions_as_set(other)
 }
 
-/// Whether both have the same ranges, regardless of order and notation.
+/// Whether two lists have the same DHCP ranges, regardless of order and notation.
 fn same_dhcp_ranges(one: &[DhcpRange], other: &[DhcpRange]) -> bool {
     let as_set = |ranges: &[DhcpRange]| ranges.iter().map(|it| it.range).collect::<BTreeSet<_>>();
     as_set(one) == as_set(other)

@@ -34,7 +34,7 @@ impl Family {
         }
     }
 
-    /// Length of a single address: 32 or 128.
+    /// The number of bits in an address of this family: 32 or 128.
     pub const fn bits(self) -> u8 {
         match self {
             Self::IPv4 => 32,
@@ -116,7 +116,7 @@ impl Prefix {
         self.0.prefix_len()
     }
 
-    /// Its family.
+    /// The block's address family.
     pub fn family(self) -> Family {
         match self.0 {
             IpNet::V4(_) => Family::IPv4,
@@ -165,7 +165,7 @@ impl Prefix {
     }
 }
 
-/// The number of an address within its family: 10.0.0.1 is `0x0a00_0001`.
+/// Returns an address as an integer: 10.0.0.1 is `0x0a00_0001`.
 pub fn address_number(address: Address) -> u128 {
     match address {
         Address::V4(v4) => u128::from(v4.to_bits()),
@@ -173,7 +173,7 @@ pub fn address_number(address: Address) -> u128 {
     }
 }
 
-/// The address of a number; `None` for an IPv4 number above 32 bits.
+/// Converts an integer to an address of `family`; `None` for an IPv4 number above 32 bits.
 pub fn address_of_number(family: Family, number: u128) -> Option<Address> {
     match family {
         Family::IPv4 => u32::try_from(number)
@@ -191,7 +191,8 @@ pub fn blocks_of(family: Family, first: u128, last: u128) -> Vec<Prefix> {
         && start <= last
         && let Some(address) = address_of_number(family, start)
     {
-        // As wide as the address is aligned, and no wider than what is left.
+        // Take the largest block that starts at this address: its size is limited by the address's alignment, and by
+        // the rest of the range.
         let aligned = start.trailing_zeros().min(u32::from(family.bits()));
         let left = match last.saturating_sub(start).checked_add(1) {
             Some(left) => left.ilog2(),
@@ -261,16 +262,16 @@ impl FromStr for Prefix {
 /// Why something is not a [`Prefix`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InvalidPrefix {
-    /// Not `address/length`.
+    /// The text does not have the form `address/length`.
     Syntax,
-    /// The length is above the family's bits.
+    /// The prefix length is above the number of bits in an address of the family.
     Length {
-        /// 32 or 128.
+        /// The longest valid prefix length: 32 for IPv4, 128 for IPv6.
         bits: u8,
     },
-    /// Bits beyond the length are set.
+    /// The address has bits set beyond the prefix length, as in 10.0.0.1/24.
     HostBits {
-        /// The block of that length around the address.
+        /// The block that was probably meant: the address with its host bits cleared.
         canonical: Prefix,
     },
 }
@@ -314,7 +315,7 @@ impl<'de> Deserialize<'de> for Prefix {
     }
 }
 
-/// 169.254.0.0/16 (RFC 3927) or `fe80::/10` (RFC 4291).
+/// Whether the address is link-local: in 169.254.0.0/16 (RFC 3927) or `fe80::/10` (RFC 4291).
 pub fn is_link_local(address: Address) -> bool {
     match address {
         Address::V4(v4) => v4.is_link_local(),

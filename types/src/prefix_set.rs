@@ -14,7 +14,7 @@ pub fn intersect_blocks(one: &[Prefix], other: &[Prefix]) -> Vec<Prefix> {
     coalesce_blocks(common)
 }
 
-/// The same addresses as the fewest blocks, by address.
+/// Merges `blocks` into the fewest blocks that cover the same addresses, sorted by address.
 pub fn coalesce_blocks(blocks: impl IntoIterator<Item = Prefix>) -> Vec<Prefix> {
     let mut sorted: Vec<Prefix> = blocks.into_iter().collect();
     sorted.sort_unstable();

@@ -25,7 +25,7 @@ impl Range {
         }
     }
 
-    /// The addresses that both ranges have. Ranges of different families have none.
+    /// Returns the addresses that both ranges have; `None` if there are none, as for ranges of different families.
     pub fn intersection(self, other: Self) -> Option<Self> {
         let (first, last) = (self.first.max(other.first), self.last.min(other.last));
         (first <= last).then_some(Self { first, last })
@@ -36,7 +36,7 @@ impl Range {
         self.intersection(other).is_some()
     }
 
-    /// The parts that lie in none of the holes, by address.
+    /// Returns the parts of this range that lie in none of the `holes`, sorted by address.
     pub fn without(self, holes: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let mut holes: Vec<Self> = holes
             .into_iter()
@@ -56,7 +56,7 @@ impl Range {
         parts
     }
 
-    /// The same addresses as the fewest ranges, by address.
+    /// Merges `ranges` into the fewest ranges that cover the same addresses, sorted by address.
     pub fn coalesce(ranges: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let mut ranges: Vec<Self> = ranges.into_iter().collect();
         ranges.sort_unstable();
@@ -75,7 +75,7 @@ impl Range {
         offset_address(self.last, 1) == Some(next.first)
     }
 
-    /// Whether both ends have one family, and are in order.
+    /// Whether the range's two ends have the same address family, and `first` is not above `last`.
     pub fn is_well_formed(self) -> bool {
         Family::of(self.first) == Family::of(self.last) && self.first <= self.last
     }
@@ -90,7 +90,7 @@ impl From<Prefix> for Range {
     }
 }
 
-/// An address, a CIDR, or `first-last`.
+/// Formats the range as a single address or a CIDR if possible, and otherwise as `first-last`.
 impl fmt::Display for Range {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.first == self.last {

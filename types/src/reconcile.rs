@@ -10,26 +10,27 @@ use super::name::{Labels, Name, Owner};
 use super::owners::PoolTally;
 use super::prefix::Prefix;
 
-/// Maximum number of live owners or claims per call. A larger set must be split into several scopes.
+/// Maximum number of live owners or claims in one reconcile. A larger set must be split into several scopes.
 pub const LIVE_MAX: usize = 5_000;
-/// Maximum number of stored suspects, across all tenants.
+/// Maximum number of stored suspects (holders that recent reconciles did not list as live), across all tenants.
 pub const SUSPECTS_MAX: usize = 100_000;
-/// Maximum number of stored scopes, across all tenants.
+/// Maximum number of stored reconcile scopes, across all tenants.
 pub const SCOPES_MAX: usize = 100_000;
-/// Maximum number of scopes per tenant.
+/// Maximum number of stored reconcile scopes per tenant.
 pub const TENANT_SCOPES_MAX: usize = 10_000;
-/// Maximum number of suspects per tenant.
+/// Maximum number of stored suspects (holders that recent reconciles did not list as live) per tenant.
 pub const TENANT_SUSPECTS_MAX: usize = 50_000;
 /// Maximum size of a scope's labels, in bytes.
 pub const SCOPE_BYTES_MAX: usize = 1_024;
 /// The exclusive upper bound of epochs: 2^53, so that JSON numbers represent them exactly.
 pub const EPOCH_END: u64 = 1 << 53_u32;
-/// How long an unused scope is remembered, by the log clock.
+/// How long the state remembers a reconcile scope that is no longer used, by the log clock.
 pub const SCOPE_IDLE_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
-/// Maximum number of suspects in a result.
+/// Maximum number of suspects (holders that were not listed as live) in the result of a reconcile.
 pub const SUSPECTS_SHOWN: usize = 1_000;
 
-/// A reconciliation request, which declares a live set.
+/// A request to reconcile: it lists the holders that still exist, so that the claims of the other holders in its scope
+/// can be released.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reconcile {
     /// The tenant of the claims.
@@ -38,16 +39,17 @@ pub struct Reconcile {
     pub scope: Scope,
     /// The holders that still exist.
     pub live: Live,
-    /// Must increase with each call for a scope. Repeating the last epoch changes nothing.
+    /// The request's sequence number, which must increase with each call for a scope. A call that repeats the last
+    /// epoch changes nothing.
     pub epoch: u64,
-    /// How long a holder must be a suspect before its blocks are released, by the log clock.
+    /// How long a holder must have been missing from `live` before its blocks are released, by the log clock.
     pub grace_seconds: u32,
-    /// In how many calls a holder must be a suspect before its blocks are released: 1 or 2.
+    /// In how many calls a holder must be missing from `live` before its blocks are released: 1 or 2.
     pub sightings: u8,
-    /// Releases nothing if more than this many blocks would be released.
+    /// A safety limit: if more than this many blocks would be released, the request releases nothing.
     pub release_at_most: Option<u64>,
-    /// The revision that the caller had seen when it listed the live set. A holder with later activity is not a
-    /// suspect.
+    /// The revision that the caller had seen when it listed the live holders. A holder with later activity is not
+    /// treated as missing.
     pub as_of_revision: Option<u64>,
 }
 
@@ -56,16 +58,16 @@ pub struct Reconcile {
 pub enum Scope {
     /// The claims of this owner, and of all owners that begin with its segments.
     OwnerPrefix(Owner),
-    /// The claims that have all these labels; at least one.
+    /// The claims that have all of these labels. There must be at least one label.
     Labels(Labels),
 }
 
 /// The holders that still exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Live {
-    /// These owners, matched exactly. Claims without an owner are ignored.
+    /// The live owners, which are matched exactly. Claims without an owner are ignored.
     Owners(Vec<Owner>),
-    /// These claims. An owner is live if any of its claims is listed.
+    /// The names of the live claims. An owner is live if any of its claims is listed.
     Claims(Vec<Name>),
 }
 
@@ -74,9 +76,10 @@ pub enum Live {
 pub struct Reconciled {
     /// Whether the call repeated the last epoch, so that nothing was counted or released.
     pub repeated: bool,
-    /// Holders that are not live but still have their blocks: the first [`SUSPECTS_SHOWN`].
+    /// The suspects: holders that were not listed as live, but still have their blocks. Only the first
+    /// [`SUSPECTS_SHOWN`] are included.
     pub suspects: Vec<SuspectView>,
-    /// The total number of suspects.
+    /// The total number of suspects, including any that `suspects` omits.
     pub suspects_total: u64,
     /// The released allocations, by address.
     pub released: Vec<ReleasedHolding>,
@@ -89,17 +92,17 @@ pub struct Reconciled {
 /// A suspect: a holder that recent live sets did not list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SuspectView {
-    /// An owner, or a claim that has none.
+    /// The missing holder: an owner, or a claim that has no owner.
     pub holder: SuspectHolder,
-    /// Blocks that it holds in the scope.
+    /// The number of blocks that the suspect holds in the scope.
     pub blocks: u64,
-    /// The number of calls that found it absent.
+    /// The number of reconciles that did not list the suspect as live.
     pub sightings: u32,
-    /// Milliseconds since it became a suspect, by the log clock.
+    /// Milliseconds since the holder became a suspect, by the log clock.
     pub age_ms: u64,
 }
 
-/// The unit of reconciliation. All claims of one owner count as a single holder.
+/// A holder that a reconcile can find missing. All claims of one owner count as a single holder.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum SuspectHolder {
     /// A claim without an owner.
@@ -109,7 +112,7 @@ pub enum SuspectHolder {
 }
 
 impl SuspectHolder {
-    /// Its key.
+    /// The claim's name or the owner, as text.
     pub fn as_str(&self) -> &str {
         match self {
             Self::Claim(name) => name.as_str(),
@@ -123,21 +126,21 @@ impl SuspectHolder {
     }
 }
 
-/// An allocation that was released.
+/// An allocation that a reconcile released.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleasedHolding {
-    /// The claim.
+    /// The name of the released claim.
     pub claim: Name,
-    /// Its owner.
+    /// The released claim's owner, if it had one.
     pub owner: Option<Owner>,
-    /// The tenant of its pool.
+    /// The tenant of the released block's pool.
     pub pool_tenant: Name,
-    /// Its pool.
+    /// The pool of the released block.
     pub pool: Name,
-    /// The routing domain.
+    /// The address space (routing domain) of the released block.
     pub space: Name,
-    /// The block.
+    /// The released block.
     pub cidr: Prefix,
-    /// Its generation.
+    /// The released allocation's generation.
     pub generation: u64,
 }

@@ -36,30 +36,32 @@ pub struct Restore {
     pub at_ms: u64,
 }
 
-/// How far the replay of a continuous backup reaches.
+/// How complete a state is that was restored by replaying a continuous backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Completeness {
-    /// The state has every write that was acknowledged before this wall time.
+    /// The restored state has every write that was acknowledged before this wall time.
     pub until_ms: u64,
-    /// The backup shows that the cluster committed entries which the state lacks.
+    /// Whether the backup shows that the cluster committed entries which the restored state lacks.
     pub omits_entries: bool,
 }
 
-/// What is known about the end of the state that was restored last.
+/// What is known about the last writes in the most recently restored state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoredTail {
-    /// `None` if the state came from one ordinary backup file.
+    /// How complete the restored state is; `None` if it came from one ordinary backup file.
     pub completeness: Option<Completeness>,
-    /// The tenants and names of the pools that were written in its last minute; at most [`RECENT_POOLS_MAX`].
+    /// The tenants and names of the pools that were written in the last minute of the restored state; at most
+    /// [`RECENT_POOLS_MAX`].
     pub recent_pools: Vec<(Name, Name)>,
-    /// The number of all those pools.
+    /// The number of pools that were written in the last minute of the restored state, including any that
+    /// `recent_pools` omits.
     pub recent_pool_count: u64,
 }
 
 /// The recovery state of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryView {
-    /// The cluster was restored, and no operator has ended the recovery yet.
+    /// Whether a recovery is active: the cluster was restored, and no operator has ended the recovery yet.
     pub active: bool,
     /// The latest restores, oldest first.
     pub restores: Vec<Restore>,
@@ -72,18 +74,19 @@ pub struct RecoveryView {
 pub struct RecoveryReport {
     /// The tenant of the host's claims.
     pub tenant: Name,
-    /// The host.
+    /// The host that sends the report.
     pub node: Name,
     /// [`Restore::revision`] of the restore that the host recovered from.
     pub restore_revision: u64,
-    /// Number of addresses that it recovered.
+    /// The number of addresses that the host recovered.
     pub recovered: u64,
-    /// One message for each address that it could not recover.
+    /// One message for each address that the host could not recover.
     pub conflicts: Vec<Box<str>>,
-    /// What else the host knows.
+    /// Further facts that the host reports to its controller, such as its pods' gateways.
     #[serde(with = "crate::versioned::v6")]
     pub details: HostDetails,
-    /// Starts or continues a roll call of these hosts. An empty list ends it.
+    /// If set, starts or continues a roll call, in which the listed hosts are asked to report their addresses. An empty
+    /// list ends the roll call.
     #[serde(with = "crate::versioned::v6")]
     pub roll_call: Option<Vec<Name>>,
 }
@@ -91,26 +94,27 @@ pub struct RecoveryReport {
 /// The facts that a host reports to its controller. The state machine only stores them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostDetails {
-    /// The gateways of its pods, each with their pool and their subnet.
+    /// The gateways of the host's pods, as (pool, subnet, gateway address).
     pub gateways: Vec<(Name, Prefix, Address)>,
-    /// The IDs of other installations that have claims under its name.
+    /// The host IDs of other installations that have claims under this host's name.
     pub other_host_ids: Vec<Name>,
-    /// The CNI plugin was never installed on it before.
+    /// Whether this is the first installation of the CNI plugin on the host.
     pub first_install: bool,
 }
 
-/// A report as it is stored.
+/// A host's recovery report, as the state stores it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostReport {
     /// Wall time of the report.
     pub at_ms: u64,
     /// Number of addresses that the host recovered.
     pub recovered: u64,
-    /// Number of addresses that it could not recover.
+    /// The number of addresses that the host could not recover.
     pub conflicts: u64,
-    /// The messages about them, within [`CONFLICT_MESSAGES_MAX`].
+    /// Messages about the addresses that the host could not recover. A tenant stores at most [`CONFLICT_MESSAGES_MAX`]
+    /// messages.
     pub messages: Vec<Box<str>>,
-    /// What else the host knows.
+    /// Further facts that the host reported to its controller, such as its pods' gateways.
     #[serde(with = "crate::versioned::v6")]
     pub details: HostDetails,
 }

@@ -7,14 +7,14 @@ use crate::view::{ClaimView, PoolView, TenantView};
 /// The position of a search. Records are scanned in order of their ids, which do not change.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SearchCursor {
-    /// Tenants, pools or claims, in this order.
+    /// The table that is being scanned: 0 for tenants, 1 for pools and 2 for claims. Higher values are the history.
     pub table: u8,
-    /// The record in it.
+    /// The index of the record in `table`.
     pub index: u32,
 }
 
 impl SearchCursor {
-    /// The records from this one on are those of the history.
+    /// The position at which a search of the history begins, after all current tenants, pools and claims.
     pub const FIRST_PAST: Self = Self { table: 3, index: 0 };
 }
 

@@ -28,19 +28,19 @@ pub enum LabelRequirement {
     Absent(Box<str>),
 }
 
-/// Which pools may serve a claim: tried by priority, then by name.
+/// Selects the pools that may serve a claim. The matching pools are tried in order of priority, then of name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolSelector {
     /// The tenant whose shared pools are candidates. Default: the claim's own tenant.
     pub tenant: Option<Name>,
-    /// Of this family.
+    /// If set, only pools of this address family match.
     pub family: Option<Family>,
     /// The label requirements, sorted so that equivalent selectors compare equal.
     pub labels: LabelSelector,
 }
 
 impl LabelRequirement {
-    /// The total size of its strings, in bytes.
+    /// The total size of the requirement's key and values, in bytes.
     pub fn size_bytes(&self) -> usize {
         match self {
             Self::In(key, values) | Self::NotIn(key, values) => values
@@ -80,7 +80,7 @@ impl PoolSelector {
         self.family.is_none_or(|stated| stated == family) && self.labels.matches_labels(labels)
     }
 
-    /// The total size of its strings, in bytes.
+    /// The total size of the selector's strings, in bytes.
     pub fn size_bytes(&self) -> usize {
         let tenant = self.tenant.as_ref().map_or(0, |name| name.as_str().len());
         let requirements = self

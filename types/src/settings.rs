@@ -29,27 +29,28 @@ pub struct SettingsEdit {
 /// A change of one setting.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SettingChange {
-    /// Leaves it unchanged.
+    /// Leaves the setting unchanged.
     #[default]
     Keep,
-    /// Resets it to its default.
+    /// Resets the setting to its default.
     Reset,
-    /// Sets it to this value.
+    /// Sets the setting to this value.
     To(u64),
 }
 
-/// A minute to ten years.
+/// The allowed values of the setting `events_max_age_seconds`: a minute to ten years.
 pub const EVENTS_AGE_SECONDS: RangeInclusive<u64> = 60..=315_360_000;
-/// A thousand to a hundred million.
+/// The allowed values of the setting `events_max_count`: a thousand to a hundred million.
 pub const EVENTS_COUNT: RangeInclusive<u64> = 1_000..=100_000_000;
-/// 1 MiB to 16 GiB.
+/// The allowed values of the setting `events_max_bytes`: 1 MiB to 16 GiB.
 pub const EVENTS_BYTES: RangeInclusive<u64> = 1_048_576..=17_179_869_184;
 
-/// A year: the age limit that a new cluster sets through its log.
+/// The maximum age of events, one year, that a new cluster sets through its log.
 pub const EVENTS_AGE_SECONDS_DEFAULT: u64 = 31_536_000;
 
 impl Default for Settings {
-    /// The settings before the first log entry: seven days, a million events, 128 MiB. Replicas would diverge if these changed.
+    /// The settings before the first log entry: seven days, a million events, 128 MiB. Never change these values, or
+    /// nodes of different releases would compute different states from the same log.
     fn default() -> Self {
         Self {
             events_max_age_seconds: 604_800,
@@ -60,7 +61,7 @@ impl Default for Settings {
 }
 
 impl SettingChange {
-    /// The setting's value after this change.
+    /// Returns the setting's value after this change, given its current value `now` and its default `at_first`.
     pub fn value_after_change(self, now: u64, at_first: u64) -> u64 {
         match self {
             Self::Keep => now,

@@ -1,4 +1,5 @@
-//! The write of a `SliceConfig`: a pool, the claims of its clusters and their order, as one revision.
+//! The write of a `KubeSlice` `SliceConfig`. It changes the slice's pool, the claims of the slice's clusters and the
+//! order of those clusters, all in one revision.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -16,51 +17,56 @@ pub const SLICE_METADATA_BYTES_MAX: usize = 256 << 10;
 /// How long `KubeSlice` keeps the subnet of a cluster that has left.
 pub const SLICE_GRACE_SECONDS: u32 = 24 * 3_600;
 
-/// A write of a slice. It applies as a whole, or not at all.
+/// A write of a `KubeSlice` slice, which is stored as a pool with one claim per cluster. The write applies as a whole,
+/// or not at all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SliceWrite {
-    /// Creates the pool, which must not exist, with its clusters.
+    /// Creates the slice's pool, which must not exist, and the claims of the slice's clusters.
     Create(Box<PoolSpec>, ClusterChanges),
-    /// Edits the pool, and changes its clusters.
+    /// Edits the slice's pool, and adds or removes clusters.
     Update(SliceVersion, Vec<PoolChange>, ClusterChanges),
-    /// Deletes the pool, and frees all its blocks.
+    /// Deletes the slice's pool, and frees all its blocks.
     Delete(SliceVersion),
 }
 
-/// A pool as the sender has read it. The write is rejected if the pool or its allocations have changed since.
+/// The version of a slice's pool that the sender of a write has read. The write is rejected if the pool or its
+/// allocations have changed since.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceVersion {
     /// The pool's tenant.
     pub tenant: Name,
-    /// The pool.
+    /// The name of the slice's pool.
     pub pool: Name,
-    /// The later of its revision and its content's.
+    /// The revision of the last change to the pool or to its allocations, whichever is later.
     pub revision: u64,
 }
 
-/// The clusters that leave and join: together, at most as many as a batch has operations.
+/// The Kubernetes clusters that leave and join a slice. Their total number has the same limit as the operations of a
+/// batch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterChanges {
-    /// Active claims of the pool.
+    /// The releases of the leaving clusters' claims, which must be active claims of the slice's pool.
     pub leaving: Vec<ClaimRelease>,
-    /// New claims of the pool.
+    /// The joining clusters' new claims in the slice's pool.
     pub joining: Vec<ClaimSpec>,
-    /// Replaces the pool's record.
+    /// The new slice record, which replaces the record that is stored with the pool.
     pub record: SliceRecord,
 }
 
-/// The parts of a `SliceConfig` that its pool and claims do not show. They decide nothing in the state machine.
+/// The parts of a `SliceConfig` that its pool and claims do not show. The state machine stores these parts, but bases
+/// no decision on them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SliceRecord {
-    /// The order of the clusters. Other clients may have claimed or released since, so it does not say which exist.
+    /// The order of the slice's clusters. The list does not say which clusters exist, because other clients may have
+    /// claimed or released since it was written.
     pub order: Vec<Name>,
-    /// kubectl's last applied configuration and managed fields. They change with the clusters, so they cannot be
-    /// annotations of the pool, which the role `user` may not edit.
+    /// kubectl's last applied configuration and managed fields. They cannot be annotations of the pool, because they
+    /// change with the clusters, and the role `user` may change the clusters but may not edit the pool.
     pub client_metadata: Box<str>,
 }
 
 impl SliceWrite {
-    /// The tenant and the name of its pool.
+    /// The tenant and the name of the slice's pool.
     pub fn pool(&self) -> (&Name, &Name) {
         match self {
             Self::Create(spec, _) => (&spec.tenant, &spec.name),
@@ -68,7 +74,7 @@ impl SliceWrite {
         }
     }
 
-    /// Its changes of the clusters; `None` for a deletion.
+    /// The clusters that this write adds and removes; `None` for a deletion.
     pub fn clusters(&self) -> Option<&ClusterChanges> {
         match self {
             Self::Create(_, clusters) | Self::Update(_, _, clusters) => Some(clusters),

@@ -7,55 +7,55 @@ use serde::{Deserialize, Serialize};
 
 use super::name::Name;
 
-/// The label, and the parameter, in which released clients keep a VLAN ID.
+/// The key of the label, and of the parameter, in which the clients of earlier releases keep a pool's VLAN ID.
 pub const VLAN_KEY: &str = "vlan";
 
 /// The VLAN fields of a pool.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VlanSettings {
-    /// Its own ID. A stored pool has only [`VlanChoice::Id`].
+    /// The pool's own VLAN ID. A request may use any choice, but a stored pool has only [`VlanChoice::Id`].
     pub id: Option<VlanChoice>,
     /// The layer 2 domain of the pool and its descendants.
     pub domain: Option<Name>,
-    /// The IDs from which [`VlanChoice::Next`] chooses. If there are none, they are inherited.
+    /// The VLAN IDs from which [`VlanChoice::Next`] chooses. If the list is empty, the pool inherits its ranges.
     pub ranges: Vec<VlanRange>,
 }
 
 /// How a request names a VLAN ID.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum VlanChoice {
-    /// This one, if no other pool of the domain has it.
+    /// This VLAN ID, provided that no other pool of the domain has it.
     Id(u16),
-    /// The lowest free one.
+    /// The lowest free VLAN ID in the pool's ranges.
     Next,
-    /// The one that this pool of the tenant has now.
+    /// The VLAN ID that the named pool of the same tenant currently has.
     SameAs(Name),
-    /// This one, even if another pool of the domain has it.
+    /// This VLAN ID, even if another pool of the domain has it.
     Shared(u16),
 }
 
 /// Consecutive VLAN IDs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VlanRange {
-    /// The lowest.
+    /// The lowest VLAN ID of the range.
     pub first: u16,
-    /// The highest, inclusive.
+    /// The highest VLAN ID of the range, inclusive.
     pub last: u16,
 }
 
 /// The VLAN fields of a pool, with the inherited values.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VlanView {
-    /// The ID.
+    /// The pool's own or inherited VLAN ID, if any.
     pub id: Option<u16>,
     /// The layer 2 domain.
     pub domain: Option<Name>,
-    /// The ranges; none if all IDs may be chosen.
+    /// The ranges from which VLAN IDs are chosen; empty if all IDs may be chosen.
     pub ranges: Vec<VlanRange>,
 }
 
 impl VlanSettings {
-    /// The number in the field.
+    /// The VLAN ID, if `id` gives it as a number; `None` if `id` is unset, `Next` or `SameAs`.
     pub fn number(&self) -> Option<u16> {
         match self.id.as_ref()? {
             VlanChoice::Id(id) | VlanChoice::Shared(id) => Some(*id),
@@ -65,7 +65,7 @@ impl VlanSettings {
 }
 
 impl VlanRange {
-    /// All IDs. IEEE 802.1Q reserves 0 and 4095.
+    /// All valid VLAN IDs. IEEE 802.1Q reserves 0 and 4095.
     pub const ALL: Self = Self {
         first: 1,
         last: 4094,
@@ -73,7 +73,7 @@ impl VlanRange {
     /// Maximum number of ranges per pool.
     pub const PER_POOL_MAX: usize = 64;
 
-    /// Whether it has an ID.
+    /// Whether the range contains the VLAN ID `id`.
     pub fn contains(self, id: u16) -> bool {
         (self.first..=self.last).contains(&id)
     }
@@ -89,7 +89,8 @@ impl fmt::Display for VlanRange {
     }
 }
 
-/// The ID in a label or parameter: `8`, `VLAN 8`, or `NetBox`'s `Servers (8)` and `8 (Servers)`.
+/// Parses the VLAN ID in the value of a label or parameter. Accepts `8`, `VLAN 8`, and `NetBox`'s forms `Servers (8)`
+/// and `8 (Servers)`.
 pub fn vlan_id_in_text(text: &str) -> Option<u16> {
     let number = |text: &str| {
         let text = text.trim();

@@ -61,40 +61,40 @@ impl EventKind {
 
 /// Which events a watch delivers. A field that is `None` or empty matches everything.
 ///
-/// Owner and labels are matched as they are when the event is read. They are unknown for a deleted pool or tenant, so
-/// its deletion is delivered regardless, and its other events are not.
+/// Conditions on the owner and labels are matched against the object as it is when the event is read. A deleted pool or
+/// tenant has no known owner or labels, so its deletion passes those conditions, and its other events do not.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventFilter {
-    /// Of this tenant's objects.
+    /// Matches the events of this tenant's objects.
     pub tenant: Option<Name>,
-    /// Of objects of this kind.
+    /// Matches the events of objects of this kind.
     pub kind: Option<WatchedKind>,
-    /// Of this pool of the object's tenant, and of its allocations.
+    /// Matches the events of the pool with this name in the object's tenant, and the events of that pool's allocations.
     pub pool: Option<Name>,
-    /// Of this owner's objects.
+    /// Matches the events of this owner's objects.
     pub owner: Option<Owner>,
-    /// Of objects whose labels match.
+    /// Matches the events of objects whose labels satisfy this selector.
     pub labels: LabelSelector,
 }
 
 /// An event with the object that it affects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchedEvent {
-    /// Its id.
+    /// The event's id.
     pub id: EventId,
     /// What happened.
     pub kind: EventKind,
-    /// Wall time at which it happened.
+    /// The wall time at which the event happened.
     pub at_ms: u64,
-    /// The tenant whose object it concerns.
+    /// The tenant whose object the event concerns.
     pub tenant: Name,
     /// The affected pool or class, or the pool of the affected allocation.
     pub pool: Option<Name>,
     /// The affected object.
     pub object: WatchedObject,
-    /// The aliases of that pool that apply to the object.
+    /// The aliases of `pool` that apply to the affected object.
     pub aliases: Vec<Name>,
-    /// The change of a claim that it is a part of.
+    /// The growth, handover, rename or move of a claim of which this event is a part, if any.
     pub part_of: Option<Succession>,
 }
 
@@ -125,7 +125,7 @@ pub struct WatchPage {
 }
 
 impl EventId {
-    /// The position after all events of a revision, and before those of the next.
+    /// The position after all events of `revision`, and before the events of the next revision.
     pub fn end_of(revision: u64) -> Self {
         Self {
             revision,
@@ -185,7 +185,7 @@ impl EventFilter {
 }
 
 impl WatchedEvent {
-    /// Whether the event affects the pool of that name in the event's own tenant, or a claim from it.
+    /// Whether the event affects the pool named `pool` in the event's own tenant, or a claim from that pool.
     fn concerns_pool(&self, pool: &Name) -> bool {
         let own = match &self.object {
             WatchedObject::Claim(claim) => claim.pool_tenant == self.tenant,
@@ -199,7 +199,7 @@ impl WatchedEvent {
 }
 
 impl ClaimView {
-    /// The allocation as of one of its events, without later changes.
+    /// Returns this view as it was at one of the allocation's events, without later changes.
     #[must_use]
     pub fn rewind_to_event(mut self, id: EventId, kind: EventKind, was_in_use: bool) -> Self {
         let ended = matches!(

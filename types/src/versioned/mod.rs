@@ -29,10 +29,11 @@ use serde::ser::{Serialize, Serializer};
 pub use read::{Reading, Seed};
 pub use write::{Writing, Written};
 
-/// The version of a state before the first entry.
+/// The first state version, which a state has before its first log entry.
 pub const FIRST: u32 = 1;
 
-/// The marker of a versioned field. It is encoded in a newtype's name, since serde has no other channel for it.
+/// The marker of a field that was added after the first schema version. The marker is encoded in a newtype's name, such
+/// as `+2`, since serde has no other way to pass it to a serializer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VersionMarker {
     /// The first version that has the field.
@@ -42,7 +43,7 @@ pub struct VersionMarker {
 }
 
 impl VersionMarker {
-    /// Parses a newtype's name as a marker. No other newtype begins with `+` or `-`.
+    /// Parses a newtype's name as a marker; `None` for an ordinary newtype, whose name never begins with `+` or `-`.
     pub fn parse(name: &str) -> Option<Self> {
         match name.as_bytes() {
             [sign @ (b'+' | b'-'), digit] => Some(Self {
@@ -54,7 +55,8 @@ impl VersionMarker {
     }
 }
 
-/// The marker names of a version, for a field that is set and one that is not.
+/// The two marker names of a version: for a field that is set, such as `+2`, and for a field that has its default
+/// value, such as `-2`.
 struct VersionMarkerNames(&'static str, &'static str);
 
 macro_rules! versions {
@@ -68,10 +70,10 @@ macro_rules! versions {
 
                 const MARKER_NAMES: VersionMarkerNames = VersionMarkerNames($stated, $default);
 
-                /// Writes the field.
+                /// Serializes a field that was added in this module's version.
                 ///
                 /// # Errors
-                /// The serializer's.
+                /// Any error of the serializer.
                 pub fn serialize<T, S>(value: &T, serializer: S) -> Result<S::Ok, S::Error>
                 where
                     T: Serialize + Default + PartialEq,
@@ -80,10 +82,10 @@ macro_rules! versions {
                     serialize_versioned_field(&MARKER_NAMES, value, serializer)
                 }
 
-                /// Reads the field.
+                /// Deserializes a field that was added in this module's version.
                 ///
                 /// # Errors
-                /// The deserializer's.
+                /// Any error of the deserializer.
                 pub fn deserialize<'de, T, D>(deserializer: D) -> Result<T, D::Error>
                 where
                     T: Deserialize<'de> + Default,

@@ -11,15 +11,15 @@ use serde::de::{
 
 use super::VersionMarker;
 
-/// A deserializer that uses defaults for the fields added after its version. It wraps visitors and their arguments in
-/// the same way.
+/// A deserializer that uses defaults for the fields added after its version. The same type also wraps serde's visitors
+/// and their arguments, so that the version reaches nested values.
 #[derive(Debug, Clone, Copy)]
 pub struct Reading<D> {
     inner: D,
     version: u8,
 }
 
-/// Reads a value in a given version.
+/// A serde seed that deserializes a `T` from data in a given schema version.
 #[derive(Debug, Clone, Copy)]
 pub struct Seed<T> {
     version: u8,
@@ -27,7 +27,7 @@ pub struct Seed<T> {
 }
 
 impl<T> Seed<T> {
-    /// Reads data of this version.
+    /// Creates a seed for data that was written in schema version `version`.
     pub fn new(version: u8) -> Self {
         Self {
             version,

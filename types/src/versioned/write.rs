@@ -15,15 +15,16 @@ pub struct Writing<'n, S> {
     required_version: &'n Cell<u8>,
 }
 
-/// A value to be written in a given version. If that is impossible, writing fails and `needed` is the first version
-/// that works.
+/// A value to be serialized in a given schema version. If the value sets a field that this version lacks, serialization
+/// fails, and `needed` is raised to the version of that field.
 #[derive(Debug, Clone, Copy)]
 pub struct Written<'a, 'n, T: ?Sized> {
-    /// What is written.
+    /// The value to serialize.
     pub value: &'a T,
-    /// The version.
+    /// The schema version in which to serialize the value.
     pub version: u8,
-    /// Raised to the version of each field that is set.
+    /// Receives the schema version that the value needs: serialization raises it to the version of each field that is
+    /// set.
     pub needed: &'n Cell<u8>,
 }
 

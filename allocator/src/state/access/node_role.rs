@@ -27,7 +27,8 @@ pub(super) fn node_may_set_pool_fields(spec: &PoolSpec) -> bool {
         annotations: spec.annotations.clone(),
         description: spec.description.clone(),
         keep_empty_seconds: spec.keep_empty_seconds,
-        // The CNI plugin orders the root pools of a range set by priority.
+        // A host may set the priority of a root pool, because the CNI plugin orders the root pools of a range set by
+        // priority.
         priority: match spec.source {
             PoolSource::Root { .. } => spec.priority,
             PoolSource::Child { .. } => default.priority,

@@ -165,8 +165,8 @@ fn written_pools<'s>(store: &'s Store, writes: &'s [UndoEntry]) -> Option<Writte
                     );
                 }
             }
-            // These writes only accompany other writes: they update the history, the suspect record of a released
-            // claim, and the roles that list a split pool.
+            // Ignore the writes that only accompany other writes: those that update the history, the suspect record of
+            // a released claim, and the roles that list a split pool.
             UndoEntry::TextRemoved(..)
             | UndoEntry::EventPushed
             | UndoEntry::EndedPushed
@@ -186,8 +186,8 @@ fn written_pools<'s>(store: &'s Store, writes: &'s [UndoEntry]) -> Option<Writte
     Some(WrittenPools { replaced, touched })
 }
 
-/// Checks that the objects which a command names are within the limit (rule 3 of this module). An object that does not
-/// exist passes, so that the command itself reports it as missing.
+/// Checks that the objects which a command names are within the pool limit (rule 3 of this module). An object that does
+/// not exist passes, so that the command itself reports it as missing.
 #[deny(clippy::wildcard_enum_match_arm)]
 pub(crate) fn check_command_targets(
     store: &Store,
@@ -248,7 +248,8 @@ pub(crate) fn check_command_targets(
                 descendant(&change.pool)
             }
         },
-        // A batch's operations are checked as they run. A reclaim always writes, so `check_writes` covers it.
+        // Nothing to check in advance: a batch's operations are checked as they run, and a reclaim always writes, so
+        // `check_writes` covers it.
         Command::Batch { .. } | Command::AllocationReclaim(_) => Ok(()),
         Command::OwnerRelease(_)
         | Command::OwnersReconcile(_)
@@ -277,8 +278,8 @@ pub(crate) fn check_command_targets(
     }
 }
 
-/// Checks that a new claim's pool is within the limit. For a retry, it checks the pool that the existing claim is in. A
-/// different request under the same name is checked like a new claim, and then gets the usual conflict.
+/// Checks that a new claim's pool is within the pool limit. For a retry, it checks the pool that the existing claim is
+/// in. A different request under the same name is checked like a new claim, and then gets the usual conflict.
 fn check_claim_source(store: &Store, limit: &PoolLimit, spec: &ClaimSpec) -> Result<(), Rejection> {
     let may_repeat = |id: &AllocationId| {
         spec.recovery
@@ -292,12 +293,12 @@ fn check_claim_source(store: &Store, limit: &PoolLimit, spec: &ClaimSpec) -> Res
         (ClaimFrom::Class(_), _) => Err(limit.refuse(PoolLimitCause::TenantWide)),
         (_, Some(id)) => check_any_inside(store, limit, &[store.allocation(id).pool]),
         (ClaimFrom::Pool(pool), None) => check_named_pool(store, limit, pool),
-        // A selector skips the pools outside the limit.
+        // A selector needs no check here, because it skips the pools outside the pool limit.
         (ClaimFrom::Selector(_), None) => Ok(()),
     }
 }
 
-/// Checks that a new pool's parent is within the limit. If the name already exists, as in a retry, it checks the
+/// Checks that a new pool's parent is within the pool limit. If the name already exists, as in a retry, it checks the
 /// existing pool instead.
 fn check_pool_source(store: &Store, limit: &PoolLimit, spec: &PoolSpec) -> Result<(), Rejection> {
     let existing = pools_by_name_or_alias(store, &spec.tenant, &spec.name);

@@ -87,7 +87,7 @@ pub(super) fn rejection_after_rollback(
                 _ => refusal,
             }
         }
-        // The other rejections do not mention allocations.
+        // Any other rejection mentions no allocation, so the rollback does not affect it.
         other => other,
     }
 }

@@ -39,7 +39,7 @@ enum CascadeRemoval {
     ChildPool(PoolId),
 }
 
-/// What remains in a pool after this step.
+/// What remains in a pool after one step of a cascading deletion.
 #[derive(PartialEq, Eq)]
 enum CascadeRemainder {
     /// Nothing remains.
@@ -50,7 +50,7 @@ enum CascadeRemainder {
     NewerAllocations,
 }
 
-/// The decision for one cascade step.
+/// What one step of a cascading deletion will remove, and what it will leave.
 struct CascadeDeleteStep {
     tenant: TenantId,
     as_of_revision: u64,
@@ -61,7 +61,7 @@ struct CascadeDeleteStep {
     reservations: usize,
     remaining: u64,
     newer_count: u64,
-    /// Whether the pool itself is deleted.
+    /// Whether this step also deletes the pool that the request names.
     deleted: bool,
     /// The number of pools visited.
     pools: u32,
@@ -194,7 +194,8 @@ fn cascade_schedule_pool(
         && !more
         && !newer
     {
-        // The range claim goes last, so that it holds the pool as long as anything is left in it.
+        // If a claim holds this whole pool as its range, remove that claim last, so that it holds the pool as long as
+        // anything is left in it.
         let left = cascade_schedule_allocation(store, decision, range);
         (more, newer) = (
             left == CascadeRemainder::NextStep,
@@ -222,7 +223,7 @@ fn cascade_schedule_allocation(
     if let Holder::Child { pool } = allocation.holder {
         let child = store.pool(pool);
         if child.further.contains(&id) {
-            // The child pool is handled at its first block.
+            // Skip a child pool's further blocks. The child pool is handled once, at its first block.
             return CascadeRemainder::Nothing;
         }
         given &= child.replanned_revision <= decision.as_of_revision;
@@ -268,7 +269,7 @@ fn cascade_record_foreign_holder(
     CascadeRemainder::NewerAllocations
 }
 
-/// Counts the released claims by pool.
+/// Counts, for each pool, the claims that the cascade releases.
 fn cascade_releases_by_pool(store: &Store, ends: &[CascadeRemoval]) -> Box<[PoolTally]> {
     let mut pools: BTreeMap<PoolId, u64> = BTreeMap::new();
     for end in ends {

@@ -148,7 +148,7 @@ fn find_referenced_allocation(
         Some(claim) if claim.tenant == tenant => {
             Ok(allocation.grace_period().is_none().then_some(id))
         }
-        // Do not reveal the contents of another tenant's pool.
+        // Report a block in another tenant's pool as ended, because an error would reveal that pool's contents.
         Some(_) | None if store.pool(allocation.pool).tenant != tenant => Ok(None),
         Some(_) | None => Err(invalid_field_rejection(
             &format!("holdings[{index}].cidr"),
@@ -187,7 +187,7 @@ fn check_generation_not_live(
     }
 }
 
-/// Releases each allocation in the same way as a single release does, and returns their number for each pool.
+/// Releases each allocation in the same way as a single release does, and returns the number of releases in each pool.
 pub(super) fn allocations_release(
     txn: &mut Txn<'_>,
     allocations: &[AllocationId],
@@ -237,7 +237,7 @@ pub(super) fn check_revision_not_future(
     ))
 }
 
-/// Checks that the limit, if any, is in range.
+/// Checks that a bulk request's `limit`, if given, is between 1 and `RELEASE_BLOCKS_MAX`.
 pub(super) fn check_release_limit(limit: Option<u32>) -> Result<(), Rejection> {
     match limit {
         Some(limit) if limit == 0 || limit > RELEASE_BLOCKS_MAX => Err(invalid_field_rejection(

@@ -40,7 +40,7 @@ use super::owner_release::{allocations_release, check_revision_not_future};
 /// Maximum number of idle scopes that one call removes.
 const IDLE_SCOPES_REMOVED_MAX: usize = 16;
 
-/// One holder's allocations in the scope.
+/// The allocations that one holder has in a reconcile's scope.
 #[derive(Default)]
 struct HolderAllocations {
     allocations: Vec<AllocationId>,
@@ -48,7 +48,7 @@ struct HolderAllocations {
     changed_revision: u64,
 }
 
-/// The decision for one reconciliation.
+/// The changes that one reconcile will make: the scopes and suspects to update, and the allocations to release.
 struct ReconcileDecision {
     scope: Option<ReconcileScopeId>,
     scopes_to_remove: Vec<ReconcileScopeId>,
@@ -76,7 +76,7 @@ pub(crate) fn owners_reconcile(
         .index()
         .suspects
         .find_scope(store.tables(), tenant, &request.scope);
-    // A scope that was idle for this long counts as new, so its epochs start again.
+    // A scope that has been idle for `SCOPE_IDLE_MS` counts as new, so its epochs start again.
     let (scope, stale) = match scope {
         Some(id) if is_scope_idle(store, store.tables().scope(id).seen_ms) => (None, Some(id)),
         scope => (scope, None),
@@ -179,7 +179,7 @@ fn absent_holder_allocations(
         let Some(claim) = allocation.claim() else {
             continue;
         };
-        // Reservations and ranges have no holder that could be absent.
+        // Skip reservations and claims that hold a whole carved pool, because they have no holder that could be absent.
         if claim.asked.reservation || claim.holds_carved_pool() {
             continue;
         }

@@ -153,8 +153,8 @@ fn slice_clusters_change(
     ))
 }
 
-/// Stores the slice's record in its pool, if the record has changed. The pool gets a new revision and an event for this
-/// only if the write has changed nothing else.
+/// Stores the slice's record in its pool, if the record has changed. If the slice's write has changed nothing else,
+/// also gives the pool a new revision and records an event.
 fn slice_record_store(txn: &mut Txn<'_>, id: PoolId, record: &SliceRecord) {
     let before = txn.store().pool(id);
     if before.slice.as_deref() == Some(record) {

@@ -92,7 +92,7 @@ pub(super) fn claim_import(
         evict_backup_allocations(txn, pool, cidr)?;
     }
     let store = txn.store();
-    // A recovery may take another tenant's gateway, because the holder may have had the address before it became a
+    // Only a recovery may take another tenant's gateway, because the holder may have had the address before it became a
     // gateway.
     let is_foreign =
         !(spec.recovery && is_recovering(store)) && has_foreign_gateway(store, pool, cidr);
@@ -171,7 +171,7 @@ fn import_update_range_claim(txn: &mut Txn<'_>, spec: &ClaimSpec, id: Allocation
     );
 }
 
-/// Validates the request, and returns its pool and block.
+/// Validates the import of an exported claim, and returns the claim's pool and block.
 fn validate_claim_import(
     store: &Store,
     pool_limit: Option<&PoolLimit>,
@@ -324,8 +324,8 @@ fn import_commit(
             txn.store()
                 .build_claim_event(EventKind::Released, id, false),
         );
-        // Watch clients know claims by name, so the event above looks like the release of a live claim with the same
-        // name. Another event shows them that the live claim still exists.
+        // Watch clients know claims by name, so the imported `Released` event looks like the release of a live claim
+        // with the same name. If there is such a live claim, record another event to show that it still exists.
         if let Some(namesake) = claim_find(txn.store(), tenant, &spec.name) {
             txn.event_push(
                 txn.store()

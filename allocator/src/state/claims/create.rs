@@ -149,7 +149,8 @@ fn check_claim_pools_open(
     pools.try_for_each(|id| check(store.pool(id)))
 }
 
-/// Decides a new claim in one pool: it gets its holder's block back from a grace period, or else a free block.
+/// Decides which block a new claim gets in one pool: its holder's block that is in a grace period, or else a free
+/// block.
 pub(super) fn claim_decide_in_pool(
     store: &Store,
     spec: &ClaimSpec,
@@ -166,7 +167,8 @@ pub(super) fn claim_decide_in_pool(
     }
 }
 
-/// Decides a claim that needs a new block.
+/// Chooses a free block in the pool for a claim, or checks the exact block that the claim names. Also checks the
+/// tenant's quota.
 fn claim_decide_new_block(
     store: &Store,
     spec: &ClaimSpec,
@@ -175,7 +177,7 @@ fn claim_decide_new_block(
     wanted: &BlockRequest,
 ) -> Result<ClaimDecision, Rejection> {
     let pool = store.pool(id);
-    // An operator may still add reservations to a draining pool.
+    // A draining pool refuses new claims, unless the claim is a reservation or the pool is closed for a recovery.
     if !spec.reservation && !pool.is_closed() {
         check_pool_not_draining(pool)?;
     }
@@ -233,9 +235,9 @@ fn claim_commit(
     id
 }
 
-/// Decides a claim in the first pool that can satisfy it, preferring a pool that has the holder's block in a grace
-/// period. If all pools reject the claim, the error is that of the first full pool, else the first quota error, else
-/// the first error. Returns `None` if there are no candidates.
+/// Chooses a claim's block in the first candidate pool that can satisfy the claim, preferring a pool that has the
+/// holder's block in a grace period. If all pools reject the claim, the error is that of the first full pool, else the
+/// first quota error, else the first error. Returns `None` if there are no candidates.
 fn claim_decide_among_pools(
     store: &Store,
     spec: &ClaimSpec,
@@ -268,7 +270,8 @@ fn claim_decide_among_pools(
     for (id, wanted) in open {
         match claim_decide_new_block(store, spec, tenant, id, &wanted) {
             Err(refusal @ Rejection::PoolExhausted { .. }) => full = full.or(Some(refusal)),
-            // The block's size, and so its quota usage, differs between pools, so another pool's block may fit.
+            // Try the next pool after a quota error. The block's size differs between pools, so another pool's block
+            // may fit the quota.
             Err(refusal @ Rejection::QuotaExceeded { .. }) => quota = quota.or(Some(refusal)),
             Err(refusal) => refused = refused.or(Some(refusal)),
             decision => return Some(decision),

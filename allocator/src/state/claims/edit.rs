@@ -115,7 +115,8 @@ fn claim_fields_after_edit(
             ClaimChange::PrefixLength(length) => {
                 let same = is_immutable_field_unchanged(*length, spec.prefix_length, allocation.block.length())
                     || length.is_some_and(|length| allocation.has_had_length(length))
-                    // A claim that has grown may have been requested with the default length.
+                    // Accept an absent length for a claim that has grown, because it may have been requested with the
+                    // pool's default length.
                     || (length.is_none() && allocation.length_before_growth().is_some());
                 problems.require_unchanged("prefixLength", same);
             }

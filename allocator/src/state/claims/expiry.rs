@@ -32,13 +32,14 @@ use super::release::{allocation_free_commit, is_freed_at_next_deadline, release_
 
 /// Maximum number of overdue allocations that a request ends in one full pool to make room. This is called a *sweep*.
 const EXPIRY_SWEEP_ENDED_MAX: usize = 64;
-/// Maximum number of a pool's allocations that are examined to find blocks that their next deadline frees. Not every
-/// deadline frees a block, because a grace period may follow an expired lease.
+/// Maximum number of a pool's allocations that are examined in the search for blocks that become free at their next
+/// deadline. Not every deadline frees a block, because a grace period may follow an expired lease.
 const EXPIRY_SWEEP_EXAMINED_MAX: usize = 1_000;
-/// Maximum number of allocations that one command may end in sweeps that make no room and are therefore rolled back.
+/// Maximum number of overdue allocations that one command may end and then restore, because ending them made no room in
+/// a full pool.
 const EXPIRY_SWEEP_ROLLED_BACK_MAX: usize = 256;
 
-/// The minimum time by which a closed pool postpones the end of a lease or grace period.
+/// The minimum time by which the end of a claim lease or grace period is postponed while its pool is closed.
 const EXPIRY_POSTPONEMENT_MIN_MS: u64 = 10_000;
 
 /// The actor recorded for expirations.
@@ -115,8 +116,8 @@ fn first_overdue_dhcp_range(store: &Store) -> Option<(u64, PoolId)> {
         .filter(|(due_ms, _)| has_deadline_passed(store, *due_ms))
 }
 
-/// Whether a log clock deadline has passed. Stamps are truncated to milliseconds, so the deadline's own millisecond
-/// must be over too; otherwise a lease could end early.
+/// Whether a log clock deadline has passed. The clock's timestamps are truncated to milliseconds, so the deadline's own
+/// millisecond must be over too; otherwise a lease could end early.
 fn has_deadline_passed(store: &Store, at_ms: u64) -> bool {
     let early_ms = u64::from(planted(Bug::EndedATickEarly));
     at_ms < store.clock().now_ms().saturating_add(early_ms)
@@ -150,15 +151,16 @@ pub(crate) fn coming_free(
     })
 }
 
-/// The log clock time at which a block of this length becomes free, possibly because several smaller blocks do. `None`
-/// if the examined deadlines free no such block.
+/// Returns the log clock time at which a block of this length becomes free in the pool, possibly because several
+/// smaller blocks become free. Returns `None` if none of the examined deadlines frees a block of this length.
 fn next_block_free_at_ms(store: &Store, pool: PoolId, length: u8) -> Option<u64> {
     let ends = store
         .index()
         .lifecycle
         .pool_allocations_by_expiry(store.tables(), pool);
     let ends = ends.take(EXPIRY_SWEEP_EXAMINED_MAX);
-    // Maps each large enough block to the number of allocations that end in it, and to their latest deadline.
+    // Maps each block of at least the wanted size to the number of its allocations that will end, and to their latest
+    // deadline.
     let mut rooms: BTreeMap<Prefix, (usize, u64)> = BTreeMap::new();
     for id in ends.filter(|id| is_freed_at_next_deadline(store, *id)) {
         let allocation = store.allocation(id);
@@ -173,7 +175,8 @@ fn next_block_free_at_ms(store: &Store, pool: PoolId, length: u8) -> Option<u64>
             *ends = ends.saturating_add(1);
             *last_ms = end_ms.max(*last_ms);
         }
-        // The remaining allocations end no earlier, so they cannot free a block sooner.
+        // Stop at the first allocation that is large enough by itself. The remaining allocations end no earlier, so
+        // they cannot free a block sooner.
         if is_enough {
             break;
         }
@@ -282,8 +285,9 @@ pub(crate) fn with_expiry_sweep(
     sweep_expired_and_retry(txn, pool, refused, &attempt)
 }
 
-/// Like `with_expiry_sweep`, for a claim that may have tried several pools. The pools are swept in the order of
-/// `claim_candidate_pools`, until the claim succeeds.
+/// Runs `attempt` and, if it finds a pool full, ends overdue allocations and retries, like `with_expiry_sweep`. A claim
+/// may have tried several pools, so this goes through the pools of `claim_candidate_pools` in order, until the claim
+/// succeeds.
 pub(super) fn claim_with_expiry_sweep(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
@@ -298,7 +302,8 @@ pub(super) fn claim_with_expiry_sweep(
 }
 
 /// Ends overdue allocations pool by pool, in deadline order, until `attempt` succeeds. Allocations with the same
-/// deadline end together. If the sweep of a pool does not help, it is rolled back. Returns `refused` if no sweep helps.
+/// deadline end together. If ending a pool's allocations does not help, they are restored. Returns `refused` if
+/// `attempt` never succeeds.
 fn sweep_expired_and_retry(
     txn: &mut Txn<'_>,
     pools: impl IntoIterator<Item = PoolId>,

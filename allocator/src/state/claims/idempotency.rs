@@ -45,8 +45,8 @@ pub(crate) fn first_differing_claim_field(
         return first_differing_class_field(claim, spec)
             .or_else(|| validation::first_differing_field(fields));
     }
-    // The recovery may have known only the claim's name, block and owner, so the request may differ in the fields that
-    // `is_unknown` accepts.
+    // A recovery created the existing claim, and may have known only its name, block and owner. So a retry may differ
+    // from the claim in the fields that `is_unknown` accepts.
     let (asked, block) = (claim.requested_lifecycle(), allocation.block);
     let pools = iter::successors(Some(allocation.pool), |id| store.pool(*id).parent_id());
     let may_have_grown = claim
@@ -83,8 +83,8 @@ fn is_created_by_recovery(store: &Store, allocation: &Allocation) -> bool {
         return false;
     };
     let opened = match store.pool(allocation.pool).closure {
-        // In a closed pool the comparison stays strict, so that a recovery claim is not taken for a retry of a
-        // different recovery claim.
+        // Return `false` in a closed pool, so that the comparison stays strict and a recovery claim is not taken for a
+        // retry of a different recovery claim.
         Closure::Never | Closure::Closed { .. } => return false,
         Closure::Reopened { revision, .. } => revision,
     };
@@ -161,8 +161,8 @@ fn compare_specified_fields(
     ]
 }
 
-/// Compares all fields with those of the original request, as state version 1 does. Omitting a field that the original
-/// request set is a difference too.
+/// Compares all fields of the request with those of the request that created the claim, as state version 1 does.
+/// Omitting a field that the original request set is a difference too.
 fn compare_with_original_request(
     store: &Store,
     allocation: &Allocation,

@@ -210,8 +210,8 @@ pub(crate) fn claim_lifecycle_check(
     Ok(())
 }
 
-/// Checks that a range claim requests no lease, grace period or reclaim policy. Such a claim cannot end by the clock,
-/// because its release can be refused.
+/// Checks that a range claim, which holds a whole pool, requests no lease, grace period or reclaim policy. A range
+/// claim cannot expire, because its release can be refused.
 pub(crate) fn check_range_claim_lifecycle(asked: &ClaimLifecycle) -> Result<(), Rejection> {
     let stated = first_differing_field([
         ("ttlSeconds", asked.ttl_seconds.is_none()),

@@ -1,5 +1,5 @@
 //! Serves claims with `nodeBlock` from a *host's blocks*, which are child pools that belong to one host. Creates
-//! another such pool when they are full.
+//! another such pool when all of the host's pools are full.
 
 use alloc::format;
 use alloc::string::String;
@@ -19,8 +19,8 @@ use super::create::claim_decide_and_execute;
 use super::expiry::{claim_with_expiry_sweep, with_expiry_sweep};
 use super::pool_selection::{claim_candidate_pools, node_block_owner};
 
-/// Allocates from the first of the host's blocks that has space. If none has, creates another block in the same write,
-/// unless the host already has `blocks_max` blocks.
+/// Allocates from the first of the host's blocks (its child pools) that has space. If none has space, creates another
+/// child pool in the same write, unless the host already has `blocks_max` of them.
 pub(super) fn claim_from_node_blocks(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
@@ -52,7 +52,8 @@ pub(super) fn claim_from_node_blocks(
         Err(refused) => {
             txn.savepoint_rollback(&savepoint);
             Err(match refused {
-                // The new block was rolled back, so the rejection must not name it as a full pool.
+                // The host's new child pool was rolled back, so the rejection must not name it as a full pool. Blame
+                // its prefix length instead.
                 Rejection::PoolExhausted { pool, .. } if pool == block.name => {
                     invalid_field_rejection(
                         "nodeBlock.prefixLength",
@@ -66,8 +67,9 @@ pub(super) fn claim_from_node_blocks(
     }
 }
 
-/// The specification of a host's next block. The block inherits the parent's grace period and lease settings. If the
-/// parent has a gateway or subnet, the block gets `usable_only`, which reserves the network and broadcast addresses.
+/// Builds the specification of the next child pool for a host. The pool inherits the parent's grace period and lease
+/// settings. If the parent has a gateway or subnet, the pool gets `usable_only`, which reserves the network and
+/// broadcast addresses.
 pub(super) fn next_node_block_spec(
     store: &Store,
     spec: &ClaimSpec,
@@ -82,7 +84,7 @@ pub(super) fn next_node_block_spec(
         .first()
         .expect("a reference that resolves has a pool");
     let record = store.pool(*first);
-    // The name ends with the generation that the new block's allocation will get, because generations are unique.
+    // Make the pool's name unique by ending it with the generation that the pool's allocation will get.
     let number = store.meta().generation.saturating_add(1);
     let name = [
         format!("{}.{}.{number}", parent.name, node.node),
@@ -106,7 +108,8 @@ pub(super) fn next_node_block_spec(
     })
 }
 
-/// Rewrites the rejection of a host's block in terms of the claim's fields.
+/// Rewrites the rejection of a host's new child pool, so that it names the claim's field `nodeBlock.prefixLength`
+/// instead of the pool's field.
 pub(super) fn reword_node_block_rejection(mut refused: Rejection) -> Rejection {
     if let Rejection::PrefixLengthOutOfBounds { field, .. } = &mut refused {
         *field = String::from("nodeBlock.prefixLength");

@@ -1,7 +1,7 @@
 //! Lets a router or a fixed host in a DHCP range hold an address that its pool reserves.
 //!
-//! A claim's *placement* says which of the two it is. The claim takes the place of the reservation, which returns when
-//! the claim ends.
+//! A claim's *placement* says whether it is for a router or for a fixed host. The claim takes the place of the
+//! reservation, which returns when the claim ends.
 
 use alloc::format;
 use alloc::string::String;
@@ -83,7 +83,7 @@ pub(super) fn check_block_obtainable_with_placement(
     )
 }
 
-/// Checks that a claim with a placement is for one exact address.
+/// Checks that a claim for a router, or for a fixed host in a DHCP range, names one exact address.
 pub(super) fn validate_placement(spec: &ClaimSpec, block: Option<Prefix>) -> Result<(), Rejection> {
     let is_host = block.is_some_and(Prefix::is_single) && !spec.reservation && !spec.is_range();
     if spec.placement == Placement::Ordinary || is_host {

@@ -43,8 +43,8 @@ pub(crate) fn claim_candidate_pools(
             let tenant = tenant_find_or_reject(store, &spec.tenant)?;
             let mut pools =
                 resolve_pools_for_block(store, (tenant, &spec.tenant), pool, spec.cidr)?;
-            // The pool limit filters nothing if the claim names an exact block, because that block determines which
-            // pool of an alias is used.
+            // Drop the pools that the caller's access role does not cover. Keep all pools if the claim names an exact
+            // block, because that block determines which pool of an alias is used.
             pools.retain(|id| spec.cidr.is_some() || is_within_pool_limit(store, pool_limit, *id));
             Ok(pools)
         }
@@ -143,7 +143,7 @@ fn node_block_pools(store: &Store, tenant: TenantId, parent: &PoolRef, node: &Na
     blocks
 }
 
-/// The owner of a host's blocks, which is the host's name.
+/// Returns the owner of a host's child pools, which is the host's name.
 pub(super) fn node_block_owner(node: &Name) -> Owner {
     Owner::new(node.as_str()).expect("a name can be an owner")
 }

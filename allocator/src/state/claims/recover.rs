@@ -109,7 +109,8 @@ fn claim_recover_attempt(txn: &mut Txn<'_>, spec: &ClaimSpec) -> Result<Outcome,
             Some(_) if is_from_backup => {
                 allocation_free_commit(txn, id, EventKind::Released);
             }
-            // The normal claim path reports the difference.
+            // The existing claim differs from the request and must not be replaced. Let the ordinary claim path report
+            // the difference.
             Some(_) => return claim_decide_and_execute(txn, spec),
         }
     }
@@ -131,7 +132,8 @@ fn claim_recover_attempt(txn: &mut Txn<'_>, spec: &ClaimSpec) -> Result<Outcome,
 }
 
 /// Ends the grace period of `cidr` if another claim of the same load balancer controller has released it. Another
-/// Service of the cluster already uses the address, so keeping it for the former Service would protect nothing.
+/// Service of the Kubernetes cluster already uses the address, so keeping it for the former Service would protect
+/// nothing.
 fn end_grace_period_of_controller(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
@@ -145,7 +147,8 @@ fn end_grace_period_of_controller(
         let is_of_controller = kept.claim().is_some_and(|claim| {
             *tenant_name(store, claim.tenant) == spec.tenant
                 && Manager::controller(claim.asked.marks.manager, claim.owner()) == controller
-                // The claim's own released block stays, because it returns to the claim even in a draining pool.
+                // Leave the requesting claim's own released block in its grace period, because that block returns to
+                // the claim even in a draining pool.
                 && (&claim.name, claim.owner()) != (&spec.name, spec.owner.as_ref())
         });
         if is_of_controller && kept.block == cidr && kept.grace_period().is_some() {
@@ -278,7 +281,7 @@ fn is_replaceable_by_recovery(store: &Store, id: AllocationId) -> bool {
     allocation.purpose() == Purpose::Claim && !is_confirmed_since_restore(store, allocation)
 }
 
-/// Whether the pool is a host's block from the backup in which that host has recovered nothing.
+/// Whether the pool is a host's child pool from the backup, in which that host has recovered nothing.
 fn is_abandoned_host_block(store: &Store, id: PoolId) -> Result<bool, Rejection> {
     let pool = store.pool(id);
     if !pool.is_host_block() || !pool.is_closed() {

@@ -32,7 +32,7 @@ use crate::types::{
 
 /// What a release request does.
 enum ReleaseDecision {
-    /// This allocation ends.
+    /// The release ends this allocation.
     Release(AllocationId),
     /// The allocation has already ended.
     AlreadyEnded(Box<ClaimView>),
@@ -133,7 +133,7 @@ pub(super) fn grace_period_begin(
         released_at_ms: store.clock().wall_ms(),
         expired: kind == EventKind::Expired,
         reclaim_ms,
-        // Each release has an event, and event numbers are unique.
+        // Use the number of the release's event as the serial, because event numbers are unique.
         serial: store.tables().events.next_sequence_number(),
         moved: false,
     };
@@ -237,7 +237,8 @@ pub(super) fn build_ended_allocation(
 /// A claim's effective grace period in seconds; `None` if an operator must reclaim the block.
 pub(super) fn grace_period_seconds(store: &Store, claim: &Claim, pool: &Pool) -> Option<u32> {
     let asked = claim.requested_lifecycle();
-    // Reservations and ranges have no grace period.
+    // Ignore the pool's settings for a reservation or a claim that holds a whole pool, because neither has a grace
+    // period.
     let pool_lifecycle = if claim.asked.reservation || claim.holds_carved_pool() {
         PoolLifecycle::default()
     } else {

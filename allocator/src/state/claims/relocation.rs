@@ -2,9 +2,10 @@
 //!
 //! 1. A rename and a move each start a new generation in one write, so a late release of the old generation frees
 //!    nothing.
-//! 2. Each is recorded as a release and an allocation, because watch clients know a claim by its name and block.
-//! 3. The host uses the old block for a while after a move. Nobody gets that block until it is freed: a name and
-//!    an owner do not prove that a claim is the same host's.
+//! 2. A rename or move is recorded as a release and an allocation, because watch clients know a claim by its name and
+//!    block.
+//! 3. The host uses the old block for a while after a move. Nobody gets that block until it is freed: a name and an
+//!    owner do not prove that a claim is the same host's.
 //! 4. If a program manages a claim, others can neither rename nor move the claim, because the program repeats and
 //!    releases it by name.
 
@@ -117,7 +118,8 @@ pub(crate) fn claim_move(txn: &mut Txn<'_>, request: &ClaimMove) -> Result<Outco
             .pool
             .as_ref()
             .is_none_or(|pool| is_claim_at_move_target(store, before, pool, &request.tenant));
-    // A retry names the generation that its first attempt replaced.
+    // Skip the generation check for a retry of a completed move, because a retry names the generation that its first
+    // attempt replaced.
     let replaced = ended_claim_view(store, tenant, &request.name, request.generation);
     if !(is_there && replaced.is_some_and(|ended| ended.revision == before.allocated_revision())) {
         check_generation(before, request.generation)?;
@@ -170,7 +172,7 @@ fn claim_edited_outcome(store: &Store, id: AllocationId) -> Outcome {
     Outcome::ClaimEdited(Box::new(claim_view_by_id(store, id)))
 }
 
-/// Whether an earlier attempt of this request has created the allocation.
+/// Whether an earlier attempt of this rename has created the allocation.
 fn is_result_of_rename(store: &Store, id: AllocationId, rename: &ClaimRename) -> bool {
     let ended = &store.index().ended;
     let ended = ended.find_by_generation(store.tables(), rename.generation);

@@ -48,7 +48,7 @@ pub(super) fn own_grace_block(
     })
 }
 
-/// Whether the claim would get this block in its grace period, if it were served from the block's pool.
+/// Whether the claim would get the released block `id` back, if the claim were served from that block's pool.
 fn is_returned_by_its_pool(
     store: &Store,
     pool_limit: Option<&PoolLimit>,
@@ -62,8 +62,9 @@ fn is_returned_by_its_pool(
     })
 }
 
-/// The blocks in a grace period that have the claim's name and owner, the most recently released first. Empty for a
-/// claim without an owner: its name is its holder, so there are no other blocks of the holder to rank below these.
+/// Returns the blocks in a grace period that have the claim's name and owner, the most recently released first. They
+/// take precedence over the owner's other released blocks. The result is empty for a claim without an owner, because
+/// all of its holder's blocks have its name anyway.
 fn grace_blocks_of_claim<'s>(
     store: &'s Store,
     spec: &'s ClaimSpec,
@@ -123,7 +124,8 @@ pub(super) fn find_reusable_grace_block(
     let is_by_name = spec.owner.is_some() && store.pool(pool).spec.lifecycle.return_by_name;
     let Some(cidr) = spec.cidr else {
         let (kept, tables) = (&store.index().lifecycle, store.tables());
-        // A block may have grown beyond the addresses of the alias that its holder names.
+        // Accepts a grown block that only overlaps the wanted ranges, because a block may have grown beyond the
+        // addresses of the alias that its holder names.
         let may_have_grown = |block: Prefix| {
             let (first, last) = (address_number(block.first()), address_number(block.last()));
             let mut spans = wanted.spans.iter();
@@ -260,7 +262,8 @@ pub(super) fn grace_block_in_merged_pool(
     })
 }
 
-/// Whether a block was claimed by the same selector, from a pool that is now an alias.
+/// Whether the released block `kept` was claimed with the request's selector, from a pool that has since become an
+/// alias.
 fn is_merged_block_requested(
     store: &Store,
     pool_limit: Option<&PoolLimit>,
@@ -301,9 +304,9 @@ fn grace_blocks_of_holder(store: &Store, spec: &ClaimSpec, tenant: TenantId) -> 
     }
 }
 
-/// Checks a claim against the pool of `kept`, a block that the claim may get back. If the block was taken in, the pool
-/// name in the request can also be an alias of the block's pool. The claim is then not limited to the alias's
-/// addresses.
+/// Checks a claim against the pool of `kept`, a released block that the claim may get back. If that pool took the block
+/// in from the pool that the request names, the requested name can also be an alias of the block's pool. The claim is
+/// then not limited to the alias's addresses.
 fn check_claim_for_return(
     store: &Store,
     pool_limit: Option<&PoolLimit>,

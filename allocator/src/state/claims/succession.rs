@@ -137,7 +137,8 @@ pub(crate) fn claim_handover(
     ))))
 }
 
-/// Finds a claim by name. Rejects a claim in a closed pool, and a range claim, whose rejection names `field`.
+/// Finds a claim by name. Rejects a claim in a closed pool. Also rejects a claim that holds a whole pool (a range
+/// claim), with an error that names `field`.
 fn find_block_claim_in_open_pool(
     store: &Store,
     tenant: &Name,
@@ -156,8 +157,8 @@ fn find_block_claim_in_open_pool(
 }
 
 /// Checks the request's generation (`given`), and returns whether the claim still has to be changed. `done` is the kind
-/// of change if the claim already is as requested, and otherwise `None`. If it is set, the request may be a retry, and
-/// may name the generation that its first attempt replaced.
+/// of change if the claim already is as requested, and otherwise `None`. If `done` is set, the request may be a retry,
+/// and may name the generation that its first attempt replaced.
 fn is_change_needed_at_generation(
     store: &Store,
     id: AllocationId,
@@ -298,7 +299,7 @@ pub(super) fn replace_with_next_generation(
     id
 }
 
-/// The other half of the block's parent.
+/// Returns the other half of the prefix that is one bit shorter: for 10.0.0.0/25, that is 10.0.0.128/25.
 fn sibling_block(block: Prefix) -> Option<Prefix> {
     let parent = block.parent()?;
     let halves = [parent.first(), parent.last()].into_iter();

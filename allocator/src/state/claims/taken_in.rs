@@ -21,7 +21,7 @@ use crate::types::{ClaimSpec, Name, PoolRef};
 
 use super::pool_selection::claim_candidate_pools;
 
-/// Whether `asked` names the claim's pool, or a pool from which the claim may have been taken in.
+/// Whether `asked` names the claim's pool, or a pool that may have had the claim before an inserted pool took it over.
 pub(super) fn is_claim_in_referenced_pool(
     store: &Store,
     allocation: &Allocation,
@@ -34,8 +34,8 @@ pub(super) fn is_claim_in_referenced_pool(
         || was_taken_from_referenced_pool(store, allocation, asked, caller)
 }
 
-/// Whether a move to the pool `target` has nothing to do: the claim is in that pool, or was taken in from that pool and
-/// still lies below it.
+/// Whether a move to the pool `target` has nothing to do: the claim is in `target`, or an inserted pool took the claim
+/// over from `target` and still lies below `target`.
 pub(super) fn is_claim_at_move_target(
     store: &Store,
     allocation: &Allocation,
@@ -48,7 +48,7 @@ pub(super) fn is_claim_at_move_target(
             && ancestors_of_inserted_pool(store, allocation.pool).any(is_named))
 }
 
-/// Whether the request reaches `kept`, a released block of an inserted pool. It does if the claim may use an ancestor
+/// Whether the claim may ask for `kept`, a released block of an inserted pool. It may if the claim may use an ancestor
 /// of the inserted pool, or if the block has the claim's name and was taken in from a pool that the claim may use.
 pub(super) fn is_taken_in_block_requested(
     store: &Store,
@@ -72,8 +72,8 @@ pub(super) fn is_taken_in_block_requested(
             .is_none_or(|named| is_claim_in_referenced_pool(store, kept, named, &spec.tenant))
 }
 
-/// The pools that the names in `taken_from` of the claim's pool currently refer to. Empty if the claim was not taken
-/// in.
+/// Returns the pools from which the claim's pool took in claims, by resolving the names in its `taken_from`. Empty if
+/// this claim was not taken in.
 pub(super) fn pools_claim_was_taken_from(
     store: &Store,
     allocation: &Allocation,

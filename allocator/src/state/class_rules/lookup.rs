@@ -61,7 +61,7 @@ pub(crate) fn child_classes<'s>(
         .filter(move |class| class.parent.as_ref() == Some(parent))
 }
 
-/// The roles that identify a carved pool of the class: the roles in `poolPer` of the class and of its ancestors.
+/// The scope roles that identify a carved pool of the class: the roles in `poolPer` of the class and of its ancestors.
 pub(crate) fn carved_pool_scope_roles(
     store: &Store,
     tenant: TenantId,
@@ -70,7 +70,8 @@ pub(crate) fn carved_pool_scope_roles(
     with_ancestor_scope_roles(store, tenant, class, &class.pool_per)
 }
 
-/// The roles that a claim for a block of the class must state: the class's `uniqueWithin` and its ancestors' `poolPer`.
+/// The scope roles that a claim for a block of the class must state: the class's `uniqueWithin` and its ancestors'
+/// `poolPer`.
 pub(crate) fn required_claim_scope_roles(
     store: &Store,
     tenant: TenantId,

@@ -66,7 +66,8 @@ pub(super) fn find_or_carve_pool_chain(
         )?,
     };
     if !place.recovery {
-        // A closed pool is not skipped: the scope may have got its pool there after the backup.
+        // Reject the claim if any candidate parent is closed, instead of skipping that parent: the scope may have got
+        // its carved pool there after the backup.
         let mut parents = parents.iter();
         parents.try_for_each(|id| check_pool_open(txn.store().pool(*id)))?;
     }
@@ -87,9 +88,9 @@ pub(super) fn find_or_carve_pool_chain(
     Err(full.or(refused).expect("a parent was tried"))
 }
 
-/// The specification of a new carved pool. Like a host's block, the pool inherits the parent's lifecycle settings. If
-/// it allocates single addresses and the parent has a gateway or subnet, it gets `usable_only`, which reserves the
-/// network and broadcast addresses.
+/// The specification of a new carved pool. Like a host's child pool, the carved pool inherits the parent's lifecycle
+/// settings. If it allocates single addresses and the parent has a gateway or subnet, it gets `usable_only`, which
+/// reserves the network and broadcast addresses.
 fn new_carved_pool_spec(
     store: &Store,
     class: &ClassSpec,
@@ -116,9 +117,9 @@ fn new_carved_pool_spec(
         },
         block,
     };
-    // The pool's default prefix length is the longest that a child class uses. The default matters because only a pool
-    // of single addresses reserves its gateway. If a pool of wider blocks reserved it, the first pool of the next level
-    // could not be carved.
+    // Use the longest prefix length of any child class as the pool's default. The default matters because only a pool
+    // of single addresses reserves its gateway. If a pool of wider blocks reserved its gateway, the first pool of the
+    // next level could not be carved.
     let children = child_classes(store, place.tenant, &class.name);
     let below = children.map(|child| child.length().unwrap_or(bits)).max();
     let scope = carved_pool_scope(store, place.tenant, class, place.scope);
@@ -138,7 +139,7 @@ fn new_carved_pool_spec(
 
 /// An unused name for a carved pool that is also valid in Kubernetes: the class, the scope's values and a hash.
 fn new_carved_pool_name(store: &Store, tenant: TenantId, class: &Name, scope: &Labels) -> Name {
-    // A value such as `Location.example.com/fra` contributes its last part.
+    // Use only the last part of each scope value: `fra` for `Location.example.com/fra`.
     let values = scope.values().filter_map(|value| value.rsplit('/').next());
     let parts = [class.as_str()].into_iter().chain(values);
     let words =

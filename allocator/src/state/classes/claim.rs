@@ -160,8 +160,8 @@ fn claim_with_class_defaults(
 }
 
 /// Finds the block that a class retains under the claim's name, or returns `None` if there is none. A request that
-/// contradicts the released claim is rejected. If it got a second block, the first block would stay retained under a
-/// name that means something else.
+/// contradicts the released claim is rejected. If such a request got a second block, the first block would stay
+/// retained under a name that means something else.
 fn find_class_retained_allocation<'s>(
     store: &'s Store,
     tenant: TenantId,
@@ -174,7 +174,8 @@ fn find_class_retained_allocation<'s>(
             .grace_block_by_claim_name(store.tables(), tenant, &spec.name);
     let kept = kept.map(|id| store.allocation(id));
     let kept = kept.filter(|kept| !is_old_block_of_moved_claim(store, kept));
-    // A recovery claim reports what a holder uses, whatever the backup retains.
+    // A recovery claim ignores the blocks that the backup retains, because it reports which block its holder really
+    // uses.
     let Some(kept) = kept.filter(|kept| !spec.recovery && is_retained_by_class(store, kept)) else {
         return Ok(None);
     };

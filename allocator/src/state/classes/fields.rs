@@ -8,7 +8,7 @@ use crate::types::{
     same_name_set,
 };
 
-/// Validates the roles, prefix lengths, reservations and retention of a class.
+/// Validates the scope roles, prefix lengths, reservations and retention of a class.
 pub(super) fn validate_class_fields(spec: &ClassSpec) -> Result<(), Rejection> {
     let mut problems = FieldProblems::default();
     for (field, roles) in [

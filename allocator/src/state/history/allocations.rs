@@ -108,7 +108,7 @@ fn ended_allocation_matches(
     filter: &HistoryFilter,
 ) -> bool {
     let is = |id, name: &Name| store.tables().text(id) == name.as_str();
-    // A filter does not match the names and owners of another tenant's holders.
+    // The filter's claim name and owner must not match a holder that belongs to another tenant.
     let seen = passes_optional_filter(filter.tenant.as_ref(), |name| is(ended.tenant, name));
     let of_claim = seen && matches!(ended.holder, EndedHolder::Claim { .. });
     let owner = ended
@@ -130,7 +130,7 @@ fn ended_allocation_matches(
         && passes_optional_filter(filter.owner.as_ref(), |wanted| owner == Some(wanted))
 }
 
-/// Whether one current pool has both `name` and the name of the ended allocation's pool, each as its own name or as an
+/// Whether some current pool has both `name` and the name of the ended allocation's pool, each as its own name or as an
 /// alias that covers the allocation's block.
 fn alias_matches_ended_pool(store: &Store, ended: &EndedAllocation, name: &Name) -> bool {
     if store.index().aliases.is_empty() {
@@ -148,7 +148,7 @@ fn alias_matches_ended_pool(store: &Store, ended: &EndedAllocation, name: &Name)
     })
 }
 
-/// Adds the current allocations after a key, which is not that of an ended allocation.
+/// Adds to the page the current allocations after the key `after`, which must not be the key of an ended allocation.
 fn list_live_history(
     store: &Store,
     filter: &HistoryFilter,
@@ -166,7 +166,8 @@ fn list_live_history(
         Some(HistoryKey::Held { tenant, pool, cidr }) => Some((tenant, pool, *cidr)),
         Some(HistoryKey::Ended(_)) | None => None,
     };
-    // A tenant's allocations in other tenants' pools come last. A key that names another tenant points into that part.
+    // A tenant's allocations in other tenants' pools are listed last. If the key names another tenant, the list has
+    // reached that last part, so continue there.
     if let Some((own, (tenant, _, cidr))) = own.zip(position)
         && tenant != tenant_name(store, own)
     {
@@ -193,7 +194,8 @@ fn list_live_history(
     }
 }
 
-/// Adds the allocations after a position, pool by pool, from the pools of the tenant `own` or of all tenants.
+/// Adds to the page the current allocations after a position, pool by pool, from the pools of the tenant `own` or, with
+/// `None`, of all tenants.
 fn scan_live_history(
     store: &Store,
     own: Option<TenantId>,
@@ -214,7 +216,8 @@ fn scan_live_history(
         .is_none()
         .then(|| tenants_after(store, after.map(|(tenant, ..)| tenant)));
     let others = others.into_iter().flatten().map(|tenant| (tenant, None));
-    // Across tenants, the other pools are visited too, because their rows bound the number of tenants on a page.
+    // Skip to the filter's pool only in a list of one tenant. A list of all tenants visits every pool, because each
+    // visited pool counts as a row, which limits the number of tenants that one page examines.
     let named = filter.pool.as_ref().filter(|_| own.is_some());
     let pools = (tenant_begun.into_iter().chain(others))
         .flat_map(|(tenant, pool)| named_pools_after(store, tenant, named, pool));
@@ -224,8 +227,8 @@ fn scan_live_history(
     ControlFlow::Continue(())
 }
 
-/// Adds a tenant's allocations in other tenants' pools, after a block. Stops when the page is full, but never
-/// between two allocations of one block.
+/// Adds to the page a tenant's allocations in other tenants' pools, starting after the block `after`. Stops when the
+/// page is full, but never between two allocations of one block.
 fn list_cross_tenant_history(
     store: &Store,
     tenant: TenantId,
@@ -263,7 +266,7 @@ fn list_cross_tenant_history(
     ControlFlow::Continue(())
 }
 
-/// Adds one pool's allocations after a block, until the page is full.
+/// Adds to the page one pool's allocations, starting after the block `after`, until the page is full.
 fn list_pool_history(
     store: &Store,
     id: PoolId,
@@ -292,7 +295,7 @@ fn list_pool_history(
     if builder.is_full() {
         return ControlFlow::Break(());
     }
-    // The pool counts as a row too, with a key after all of its allocations.
+    // Count the pool itself as an examined row, with a key that sorts after all of its allocations.
     builder.add_examined_row(held_key(pool, Prefix::LAST), None);
     ControlFlow::Continue(())
 }
@@ -318,7 +321,7 @@ fn live_item(store: &Store, id: AllocationId, filter: &HistoryFilter) -> Option<
 }
 
 fn live_allocation_matches(store: &Store, allocation: &Allocation, filter: &HistoryFilter) -> bool {
-    // A filter does not match the names and owners of another tenant's holders.
+    // The filter's claim name and owner must not match a holder that belongs to another tenant.
     let seen =
         |tenant: &Name| passes_optional_filter(filter.tenant.as_ref(), |name| name == tenant);
     let claim = allocation
@@ -342,7 +345,8 @@ fn live_allocation_matches(store: &Store, allocation: &Allocation, filter: &Hist
             claim.is_some_and(|claim| claim.name == *name)
         })
         && passes_optional_filter(filter.owner.as_ref(), |wanted| owner == Some(wanted))
-        // `history_item` tests the labels of every holder, but only after it has built the view.
+        // Test a claim's labels here to save work. `history_item` tests the labels of every holder, but only after it
+        // has built the view.
         && claim.is_none_or(|claim| filter.labels.matches(|key| claim.label(key)))
 }
 

@@ -1,5 +1,5 @@
-//! Finds the candidates of a filtered list of the history in the indexes. The rules are those of
-//! [`crate::state::reads::candidates`].
+//! Uses the indexes to find the *candidates* for a filtered list of the history: the allocations that may match the
+//! filter. The rules are those of [`crate::state::reads::candidates`].
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -12,15 +12,15 @@ use crate::state::reads::page::ListTenantScope;
 use crate::state::store::Store;
 use crate::types::{HistoryFilter, Name, Prefix};
 
-/// The sequence numbers of the candidates among the ended allocations. Returns `None` if no index finds them in
-/// `steps_max` steps.
+/// Returns the sequence numbers of the ended allocations that may match the filter. Returns `None` if no index finds
+/// them in `steps_max` steps.
 pub(super) fn ended_candidates(
     store: &Store,
     filter: &HistoryFilter,
     steps_max: usize,
 ) -> Option<Vec<u64>> {
     let index = &store.index().ended;
-    // The outer `None` stands for all tenants, and the inner one for a name that no record has.
+    // `tenant` is `None` if the filter covers all tenants, and `Some(None)` if it names a tenant that no record has.
     let tenant = filter.tenant.as_ref().map(|name| text_id(store, name));
     let by_claim = |(tenant, name)| {
         Candidates::find(steps_max, |found| {
@@ -55,8 +55,8 @@ pub(super) fn ended_candidates(
         .or_else(|| tenant.and_then(by_tenant))
 }
 
-/// The candidates among the current allocations in the pools of `tenants`, and among those that these tenants have in
-/// other tenants' pools. Returns `None` if no index finds them in `steps_max` steps.
+/// Returns the current allocations that may match the filter, from the pools of `tenants` and from what these tenants
+/// hold in other tenants' pools. Returns `None` if no index finds them in `steps_max` steps.
 pub(super) fn live_candidates(
     store: &Store,
     tenants: impl Iterator<Item = TenantId>,
@@ -77,7 +77,8 @@ pub(super) fn live_candidates(
                 let released = released_blocks_after(store, tenant, name.as_str(), 0);
                 found.add(released.map_while(|(other, _, id)| (other == name).then_some(id)))?;
             } else {
-                // In the history, a pool's name also matches in another tenant.
+                // Use `ListTenantScope::All`, because in the history the filter's pool name also matches another
+                // tenant's pool.
                 found.add(indexed.allocations(
                     store,
                     tenant,
@@ -88,10 +89,10 @@ pub(super) fn live_candidates(
         }
         Some(())
     })?;
-    // An allocation in a shared pool is found under two tenants.
+    // Remove duplicates, because an allocation in a shared pool is found under two tenants.
     ids.sort_unstable();
     ids.dedup();
-    // The history of a range claim's block is that of its carved pool.
+    // Leave out range claims, because the history shows their blocks as allocations of their carved pools.
     ids.retain(|id| !store.allocation(*id).is_range_claim());
     Some(ids)
 }
@@ -104,7 +105,7 @@ fn add_ended_overlapping(
 ) -> Option<()> {
     let index = &store.index().ended;
     for scope in index.scopes(tenant) {
-        // Each wider block takes a lookup of its own.
+        // Count one step for each wider block that contains `block`, because each takes an index lookup.
         found.take_steps(usize::from(block.length()))?;
         found.add(index.numbers_overlapping(scope, block))?;
     }
@@ -112,7 +113,8 @@ fn add_ended_overlapping(
     found.add(elsewhere.into_iter().flatten())
 }
 
-/// Adds the allocations that have ended in a pool of this name, or under another name of a pool that has this name now.
+/// Adds to `found` the allocations that ended in a pool named `name`, or under another name of a pool that currently
+/// has `name` as its name or alias.
 fn add_ended_of_pool(
     store: &Store,
     filter: &HistoryFilter,
@@ -121,7 +123,8 @@ fn add_ended_of_pool(
 ) -> Option<()> {
     let index = &store.index().ended;
     let Some(tenant) = &filter.tenant else {
-        // No index finds the pools that have an alias in all tenants.
+        // Without a tenant, use the index only if there are no aliases, because no index finds an alias across all
+        // tenants.
         let has_no_aliases = store.index().aliases.is_empty();
         return has_no_aliases
             .then(|| found.add(index.numbers_of_pool(None, text_id(store, name))))?;

@@ -176,7 +176,8 @@ fn pool_change_view(store: &Store, event: &Event, has_other_cidrs: bool) -> Chan
         .next()
         .unwrap_or(event);
     if first.tenant != event.tenant && event.kind == EventKind::PoolChanged {
-        // Another tenant made this change. A guest of a shared pool must not learn who works in the pool's tenant.
+        // Hide the requester, because another tenant made this change. A tenant that uses a shared pool must not learn
+        // who works in the pool's tenant.
         view.by = Asker::default();
     } else if has_other_cidrs && matches!(first.kind, EventKind::PoolSplit | EventKind::PoolMerged)
     {
@@ -206,7 +207,8 @@ pub(super) fn records_of_claim<'s>(
         )
 }
 
-/// Returns the name and the range of revisions that the page of a change log after the key `after` examines.
+/// Returns the object name and the range of revisions to examine for the page of a change log that follows the key
+/// `after`.
 fn change_log_range(
     store: &Store,
     tenant: TenantId,
@@ -284,8 +286,8 @@ fn plan_revisions_of_claim<'s>(
     iter::successors(last_before(&end), last_before)
 }
 
-/// Builds the entry for a change of the plan that transferred a claim to another pool. The claim has no event for such
-/// a transfer. Returns `None` if the name of the claim's pool did not change at `revision`.
+/// Builds the change log entry for a change of the plan that transferred a claim to another pool. The claim has no
+/// event for such a transfer. Returns `None` if the name of the claim's pool did not change at `revision`.
 fn change_of_pool(
     store: &Store,
     record: AllocationRecord<'_>,
@@ -311,7 +313,8 @@ fn change_of_pool(
     })
 }
 
-/// Builds the entry for a claim's event; `None` if the entry of another event in the same revision covers this event.
+/// Builds the change log entry for a claim's event; `None` if the entry of another event in the same revision covers
+/// this event.
 fn claim_change(store: &Store, event: &Event) -> Option<ObjectChange> {
     let mut change = audit_change_view(store, event);
     // Hide the requester, who may belong to the tenant of the shared pool and not to the claim's tenant.
@@ -386,8 +389,8 @@ fn pool_before_and_after<'s>(
     ]
 }
 
-/// Whether a change creates a claim that counts as a new host, because the previous allocation of its name, if any, is
-/// not an ended allocation of the same block. The import of a released claim never counts.
+/// Whether a change creates a claim for a different host than the earlier claims of its name. That is assumed unless
+/// the name's previous allocation has ended and had the same block. The import of a released claim never counts.
 fn begins_another_host(change: &ObjectChange, namesakes: &[AllocationRecord<'_>]) -> bool {
     let (WatchedObject::Gone, WatchedObject::Claim(claim)) = (&change.before, &change.after) else {
         return false;

@@ -14,7 +14,7 @@ use crate::types::{
 
 use super::past_pools::{pool_named_at, replaced_after, values_known_from};
 
-/// The most edits that are examined for the earlier values of one item.
+/// Maximum number of edits that are examined to find the earlier labels and descriptions of one history item.
 const EDITS_EXAMINED_MAX: usize = 128;
 
 /// The sequence numbers of the events in a range of revisions.

@@ -26,7 +26,7 @@ use super::watch::to_watched_event;
 /// Maximum number of allocations of one claim name that are examined for one event.
 const NAMESAKES_MAX: usize = 256;
 
-/// A retained event. It builds views only on demand.
+/// A reference to an event in the history. The views of the event's objects are built only on demand.
 #[derive(Debug, Clone, Copy)]
 pub struct EventRef<'s> {
     store: &'s Store,
@@ -106,7 +106,7 @@ impl<'s> EventRef<'s> {
         self.event.id()
     }
 
-    /// What happened.
+    /// The kind of change that the event records.
     pub fn kind(self) -> EventKind {
         self.event.kind
     }
@@ -131,7 +131,8 @@ impl<'s> EventRef<'s> {
     pub fn may_transfer_claims_of(self, tenant: &Name) -> bool {
         let is_transfer = match self.kind() {
             EventKind::PoolRenamed | EventKind::PoolSplit | EventKind::PoolMerged => true,
-            // An inserted pool takes in claims.
+            // A new pool transfers claims only if a change of the plan inserted it, because an inserted pool takes over
+            // claims of its parent.
             EventKind::PoolCreated => self
                 .pool()
                 .is_some_and(|pool| pool.replanned_revision >= self.event.revision),
@@ -190,8 +191,8 @@ impl<'s> EventRef<'s> {
     /// unknown, or if the name has had too many allocations since that revision.
     pub fn block_change(self, name: &'s Name) -> Option<ClaimBlockChange> {
         let (spans, revision) = (self.namesakes(name)?, self.event.revision);
-        // For each span, yields whether its block is released and whether it is superseded at a revision, or `None` if
-        // the block does not exist then.
+        // For each allocation, yields `(is_released, is_superseded)` for its block at a revision, or `None` if the
+        // block does not exist then.
         let statuses_at = |revision: u64| {
             let exists =
                 move |span: &AllocationSpan<'_>| (span.start..span.end).contains(&revision);

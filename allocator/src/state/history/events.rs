@@ -58,7 +58,8 @@ pub(crate) fn events_list(
     while items.len() < limit
         && let Some(event) = ring.get(number)
     {
-        // Credential events appear only in the audit log.
+        // Skip the events that no watch shows: those of credentials, which appear only in the audit log, and
+        // `ClaimSuperseded`.
         let is_watched = event.kind.concerns().is_some();
         items.extend(is_watched.then(|| event_view(store, event)));
         number = number.saturating_add(1);

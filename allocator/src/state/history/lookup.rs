@@ -240,7 +240,8 @@ fn tenant_of_child_pool(store: &Store, record: AllocationRecord<'_>) -> Option<N
     }
 }
 
-/// Builds the chain like [`containment_chain`], but from the pools and their sharing at the asked revision.
+/// Finds the pools and allocations that contained the block, like [`containment_chain`], but from the pools and their
+/// sharing at the asked revision.
 fn chain_from_pools<'s>(store: &'s Store, asked: PastQuery<'_>) -> PastChain<'s> {
     let own = allocations_around(store, asked);
     let root = root_at(
@@ -290,7 +291,8 @@ fn descend<'s>(
             .unwrap_or(own)
             .iter()
             .find(|past| past.pool_name == name);
-        // The contents of another tenant's child pool are private.
+        // Descend only into a child pool that the asking tenant owns or that is shared with it, because the contents of
+        // another tenant's child pool are private.
         next = held.and_then(|past| past.child).filter(|(_, child)| {
             child.spec.tenant == *asked.tenant || child.spec.shared_with.allows(asked.tenant)
         });
@@ -301,14 +303,16 @@ fn descend<'s>(
     chain
 }
 
-/// Builds the chain for a revision whose pool records were not kept. The chain has the pools that the allocations name.
-/// Without allocations, it has the root pool around the block, if that pool already existed at the revision.
+/// Finds the pools and allocations that contained the block, for a revision whose pool records were not kept. The
+/// result has the pools that the allocations name. Without allocations, it has the root pool around the block, if that
+/// pool already existed at the revision.
 fn chain_from_allocations<'s>(store: &'s Store, asked: PastQuery<'_>) -> PastChain<'s> {
     let allocations = allocations_around(store, asked);
     let mut pools = Vec::new();
     for past in &allocations {
         pools.push(past.pool_name.clone());
-        // Another tenant's child pool is known only through the visible allocations in it.
+        // Add the child pool that held the allocation only if it belongs to the asking tenant. Another tenant's child
+        // pool is known only through the visible allocations in it.
         pools.extend(
             past.holder
                 .clone()

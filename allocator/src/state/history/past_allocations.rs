@@ -34,7 +34,7 @@ pub(super) enum AllocationRecord<'s> {
     Ended(&'s EndedAllocation),
 }
 
-/// An allocation at a revision.
+/// An allocation as it was at a past revision, with its space, pool and holder of that time.
 #[derive(Clone)]
 pub(super) struct PastAllocation<'s> {
     pub(super) record: AllocationRecord<'s>,
@@ -46,8 +46,8 @@ pub(super) struct PastAllocation<'s> {
     pub(super) pool_name: (Name, Name),
     /// The tenant and name of the claim or child pool that held the allocation; `None` for a pool's reservation.
     pub(super) holder: Option<(Name, Name)>,
-    /// The allocation's pool at `revision`. This and `child`, the child pool that held the allocation, are `None` if
-    /// the allocation ended before the records of pools were kept.
+    /// The allocation's pool at `revision`. `child` is the child pool that held the allocation. Both fields are `None`
+    /// if the allocation ended before the history began to keep the records of pools.
     pub(super) pool: Option<PoolAt<'s>>,
     pub(super) child: Option<PoolAt<'s>>,
 }
@@ -265,7 +265,8 @@ fn rewind_allocation(
     if then.revision <= revision {
         return then;
     }
-    // Only the first event of a revision counts as an edit. A later event may merely repeat the claim for watches.
+    // Find the claim's last edit up to `revision`. Only the first event of a revision counts as an edit, because a
+    // later event may merely repeat the claim for watch clients.
     let edit = claim_edit_events(store, then.generation, 0..revision.saturating_add(1))
         .rfind(|event| event.ordinal == 0);
     let mut changed = start.max(edit.map(|event| event.revision));
@@ -364,7 +365,8 @@ pub(super) fn past_allocation_view(store: &Store, past: &PastAllocation<'_>) -> 
 /// was no such deadline, or if the deadline is not known.
 fn past_deadlines(store: &Store, past: &PastAllocation<'_>) -> (Option<u64>, Option<u64>) {
     let at = instant_of_revision(store, past.revision);
-    // A deadline more than one TTL ahead comes from a later renewal, and the deadline before that is not known.
+    // A deadline more than one TTL ahead comes from a later renewal of the lease. Report no deadline then, because the
+    // deadline before that renewal is not known.
     let is_renewed = past.then.lease().is_some_and(|lease| {
         lease.expires_ms > at.now_ms.saturating_add(seconds_to_ms(lease.ttl_seconds))
     });

@@ -1,6 +1,6 @@
 //! Finds pools as they were at a past revision.
 //!
-//! A pool's record at a revision is the first one that was replaced afterwards, or else the current one.
+//! A pool's record at a revision is the first record that was replaced afterwards, or else the current one.
 
 use core::iter;
 
@@ -35,7 +35,8 @@ pub(super) fn replaced_after(
 pub(super) fn pool_at(store: &Store, id: PoolId, revision: u64) -> Option<PoolAt<'_>> {
     let replaced = replaced_after(store, ReplacedKey::Pool(id), revision).find_map(Replaced::pool);
     let found = replaced.or_else(|| Some((id, store.tables().pools.get(id)?)));
-    // IDs are reused, so the record may belong to a pool that was created later.
+    // Check the pool's creation revision, because IDs are reused, so the record may belong to a pool that was created
+    // later.
     found.filter(|(_, pool)| pool.created_revision <= revision)
 }
 
@@ -108,7 +109,8 @@ pub(super) fn pool_of_claim_at<'s>(
             .chain(own)
             .max_by_key(|(_, candidate)| candidate.depth)?;
         if pool.replanned_revision >= change {
-            // The earlier records were dropped, so this is the oldest pool that is known.
+            // Stop here: the earlier records were dropped, so `pool` is the oldest pool that is known to have had the
+            // block.
             break;
         }
     }

@@ -18,8 +18,8 @@ use super::changes::audit_change_view;
 use super::edits::{events_of_revision, pool_events};
 use super::past_allocations::{AllocationRecord, allocation_at, past_claim_view};
 
-/// The values of [`SearchCursor::table`] for the history follow the values for current objects. They stand for blocks
-/// in a grace period, ended allocations and replaced records.
+/// The values of [`SearchCursor::table`] for the three stages of a search in the history: blocks in a grace period,
+/// ended allocations and replaced records. They follow the values for current objects.
 const STAGE_KEPT: u8 = SearchCursor::FIRST_PAST.table;
 const STAGE_ENDED: u8 = STAGE_KEPT + 1;
 const STAGE_REPLACED: u8 = STAGE_KEPT + 2;
@@ -41,8 +41,8 @@ impl SearchedHistory {
         count(&self.ended.1).saturating_add(count(&self.replaced.1))
     }
 
-    /// Yields one item for each record, with the later states of an object first. An item is `None` if its record is
-    /// not part of the search.
+    /// Yields one item for each history record, with the later states of an object first. An item is `None` if its
+    /// record is not part of the search.
     pub fn records<'s>(
         &'s self,
         current: &'s Searched,
@@ -150,7 +150,8 @@ pub(crate) fn found_in_history(
     };
     let (found, event) = match place.table {
         STAGE_KEPT => {
-            // The id may have been reused since the snapshot.
+            // Check the tenant and the match again, because the allocation's ID may have been reused since the search
+            // took its snapshot.
             let kept = tables.allocations.get(place.index)?;
             let claim = kept.claim().filter(|claim| {
                 tenant.is_none_or(|name| name == tenant_name(store, claim.tenant))

@@ -93,7 +93,8 @@ pub(crate) fn claim_to_restore(
         tenant: (pool.tenant != own).then(|| pool.spec.tenant.clone()),
         name: pool.spec.name.clone(),
     };
-    // A guest that may no longer use the pool must not learn its name or its holders.
+    // Check the tenant's access first. A tenant with which the pool is no longer shared must not learn the pool's name
+    // or its holders.
     resolve_pools_for_block(store, (own, tenant), &reference, Some(view.block))
         .map_err(|_| blocked("was in a pool that is no longer shared with its tenant"))?;
     let holder =
@@ -123,7 +124,8 @@ pub(crate) fn claim_to_restore(
             choice.pool = Some(reference.name);
             ClaimFrom::Class(choice)
         }
-        // The selector is only recorded, because it might now choose a pool of another space.
+        // Claim from the block's pool, and only record the selector, because the selector might now choose a pool of
+        // another space.
         ClaimFrom::Selector(selector) => {
             view.spec.exported_marks.selector = Some(selector);
             ClaimFrom::Pool(reference)

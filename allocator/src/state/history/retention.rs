@@ -17,12 +17,13 @@ pub(crate) fn history_reach(store: &Store) -> Reach {
             shortfall_ms: 0,
         };
     };
-    // The newest dropped event is at least as old as the oldest one that is kept, by either clock.
+    // Estimate the age of the newest dropped event by the wall clock and by the log clock. By either clock, that event
+    // is at least as old as the oldest retained event.
     let by_wall = wall_ms.saturating_sub(meta.dropped_at_ms);
     let by_log = oldest.map_or(0, |event| meta.clock.now_ms().saturating_sub(event.now_ms));
     let shortfall_ms = meta.bounds.age_ms.saturating_sub(by_wall.max(by_log));
-    // Report a shortfall only within an eighth of a limit. After a limit is raised, the history is still short, but it
-    // grows again.
+    // Report a shortfall only if the history has reached seven eighths of its count or byte limit. After a limit is
+    // raised, the history is still too short, but it grows again.
     let is_near = |used: u64, limit: u64| used >= limit.saturating_sub(limit >> 3_u32);
     let is_full = is_near(ring.len(), meta.bounds.count)
         || is_near(store.history_bytes_used(), store.events_bytes_max());

@@ -21,7 +21,7 @@ use super::changes::succession_of_event;
 use super::events::{event_allocation_record, event_view};
 use super::retention::{events_end, events_reach};
 
-/// The interned strings that an event must have; `None` matches any.
+/// The interned tenant and pool names that an event must have to match a watch's filter. `None` matches any name.
 struct InternedEventFilter {
     tenant: Option<InternedStringId>,
     pool: Option<InternedStringId>,
@@ -78,8 +78,8 @@ pub(crate) fn watch_page(
 /// Whether a tenant of this name exists or appears in the retained history.
 /// Implements [`State::tenant_is_known`](crate::State::tenant_is_known).
 pub(crate) fn tenant_is_known(store: &Store, tenant: &Name) -> bool {
-    // Count only uses as a tenant's name. Pool, space and actor names are interned too, and must get the same answer as
-    // unused names.
+    // Count only the history's uses of the string as a tenant's name. Pool, space and actor names are interned too, and
+    // must get the same answer as unused names.
     let text = store.interner().find(store.tables(), tenant.as_str());
     tenant_find_or_reject(store, tenant).is_ok()
         || store.interner().history_tenant_use_count(text) > 0
@@ -96,7 +96,8 @@ fn resolve_interned_filter(store: &Store, filter: &EventFilter) -> Option<Intern
     };
     Some(InternedEventFilter {
         tenant: text(&filter.tenant)?,
-        // If the filter's pool is an alias, events with other pool names match too. Only an event's view reveals that.
+        // If any alias exists, do not filter by pool yet. The filter's pool may be an alias, which matches events with
+        // other pool names, and only an event's view reveals that.
         pool: if store.index().aliases.is_empty() {
             text(&filter.pool)?
         } else {

@@ -114,8 +114,8 @@ pub(super) fn plan_commit(txn: &mut Txn<'_>, plan: ValidatedPlan) -> Result<(), 
     if let Some((whole, parts)) = split {
         grant_split_parts(txn, whole, parts);
     }
-    // Skip the pools outside the command's pool limit. Either nothing has changed in such a pool, or the command is
-    // refused anyway.
+    // Skip the pools that the caller's access role does not cover. Either nothing has changed in such a pool, or the
+    // command is refused anyway.
     touched.retain(|id| is_within_pool_limit(txn.store(), txn.pool_limit(), *id));
     for id in touched {
         sync_pool_reservations(txn, id)?;
@@ -190,8 +190,8 @@ fn release_dropped_child_blocks(
     }
 }
 
-/// Adds the pools and their allocations in their parents to the swap. Returns the new allocations, whose generations
-/// have yet to be issued.
+/// Adds the pools and their allocations in their parents to `swap`, the set of records that the commit replaces at
+/// once. Returns the new allocations, whose generations have yet to be issued.
 fn stage_pool_records(
     txn: &mut Txn<'_>,
     swap: &mut RecordSwap,

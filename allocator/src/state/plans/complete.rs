@@ -49,7 +49,8 @@ pub(super) fn draft_descendant_pools(
                 let blocks = pool_blocks_after_plan(store, draft, **successor_id);
                 blocks.iter().any(|there| there.cidr.overlaps(*block))
             };
-            // A child that does not fit this successor is reported as a conflict later.
+            // Put the child below the first pool that gets some of its addresses. If the child does not fit into that
+            // pool, a later check reports the conflict.
             let parent = successor_ids.iter().find(overlaps).copied();
             draft.pools.entry(*child).or_insert_with(|| PoolDraft {
                 parent,
@@ -170,8 +171,9 @@ pub(super) fn pool_record_from_draft(
     })
 }
 
-/// Completes and validates the specification of a reshaped pool. It adds exclusions for the former gateway, network and
-/// broadcast addresses of the pool's sources.
+/// Completes and validates the specification of a pool whose blocks, parent or space may change. Adds exclusions for
+/// the former gateway, network and broadcast addresses of the pool's sources, which are the pools whose addresses it
+/// gets.
 fn complete_reshaped_spec(
     store: &Store,
     id: PoolId,
@@ -199,9 +201,9 @@ fn complete_reshaped_spec(
         .try_for_each(|block| fields::check_cidr_private("cidrs", block.cidr, spec))
 }
 
-/// Returns whether a drafted pool is closed, or when it was reopened. The pool is closed if any of its sources is.
-/// Otherwise it follows the source that reopened last, because that source's claims were promised a full lease from
-/// then on. An inserted root pool has no source, and starts like any new pool.
+/// Returns whether a drafted pool is closed, or when it was reopened. The pool is closed if any of its sources (the
+/// pools whose addresses it gets) is closed. Otherwise it follows the source that reopened last, because that source's
+/// claims were promised a full lease from then on. An inserted root pool has no source, and starts like any new pool.
 fn latest_source_closed_state(store: &Store, draft: &PoolDraft) -> Closure {
     if draft.sources.is_empty() && draft.parent.is_none() {
         return new_pool_closed_state(store, &draft.spec, None, PoolCreationOrigin::Request);
@@ -266,7 +268,7 @@ fn write_blocks_to_spec(
         } if is_plain && draft.sources == [id] => ChildBlock::Length(first.length()),
         PoolSource::Child { .. } | PoolSource::Root { .. } => ChildBlock::Cidr(first),
     };
-    // `write_parent_or_space_to_spec` fills in the parent and the space.
+    // This parent is a placeholder. `write_parent_or_space_to_spec` fills in the real parent and the space.
     let parent = PoolRef {
         tenant: None,
         name: spec.name.clone(),
@@ -300,8 +302,8 @@ fn write_parent_or_space_to_spec(
     }
 }
 
-/// Returns exclusions for the sources' gateway, network and broadcast addresses that the drafted pool could otherwise
-/// allocate.
+/// Returns exclusions for the gateway, network and broadcast addresses of the pools whose addresses the drafted pool
+/// gets, if the drafted pool could otherwise allocate them.
 fn former_address_exclusions(
     store: &Store,
     draft: &PoolDraft,
@@ -322,7 +324,7 @@ fn former_address_exclusions(
     };
     let sources = draft.sources.iter().flat_map(|id| {
         let special = reserved_special_addresses(store.pool(*id)).into_iter();
-        // Skip an address that a child pool holds: the child had it first, so the source never reserved it.
+        // Skip an address that a child pool holds: the child had it first, so the source pool never reserved it.
         special.filter(|(address, _)| {
             let trie = store.pool_index(*id).trie_containing(*address);
             let held =
@@ -339,8 +341,8 @@ fn former_address_exclusions(
         .collect()
 }
 
-/// Returns exclusions for the ranges that the sources reserve at the ends of their CIDRs, except for ranges that the
-/// drafted pool reserves at the ends of its own CIDRs.
+/// Returns exclusions for the ranges that the draft's source pools reserve at the ends of their CIDRs, except for
+/// ranges that the drafted pool reserves at the ends of its own CIDRs.
 fn former_cidr_end_exclusions(store: &Store, draft: &PoolDraft) -> Vec<Exclusion> {
     let now = layout::cidr_end_exclusions(&draft.spec, &draft.blocks);
     let sources = draft.sources.iter().map(|id| store.pool(*id));
@@ -429,8 +431,8 @@ pub(super) fn reserved_special_addresses(pool: &Pool) -> ReservedBlocks {
     )
 }
 
-/// Returns the entry that a request needs to get this block. The entry omits a subnet or gateway rule that the block
-/// inherits from the pool's settings or from the parent's blocks (`above`).
+/// Returns the CIDR entry with which a request to create the pool would get this block. The entry omits a subnet or
+/// gateway rule that the block inherits from the pool's settings or from the parent's blocks (`above`).
 fn block_to_cidr_spec(block: &PoolBlock, spec: &PoolSpec, above: &[PoolBlock]) -> PoolCidr {
     let above = above.iter().find(|above| above.cidr.contains(block.cidr));
     let flat_above = above.filter(|above| above.flat);

@@ -14,8 +14,8 @@ use crate::types::{DhcpRange, Prefix, Range, Rejection};
 
 use super::draft::{PlanDraft, PoolDraft};
 
-/// Returns the current and the former DHCP ranges of a drafted pool. They are the parts of its sources' ranges that lie
-/// in its blocks, without the parts that an inserted child pool takes over.
+/// Returns the current and the former DHCP ranges of a drafted pool. They are the parts of its source pools' ranges
+/// that lie in its blocks, without the parts that an inserted child pool takes over.
 pub(super) fn dhcp_ranges_after_plan(
     store: &Store,
     redraft: &PlanDraft,
@@ -24,7 +24,8 @@ pub(super) fn dhcp_ranges_after_plan(
 ) -> (Vec<DhcpRange>, Vec<FormerDhcpRange>) {
     let (mut current, mut former): (Vec<DhcpRange>, Vec<FormerDhcpRange>) = Default::default();
     let sources = draft.sources.iter().map(|id| store.pool(*id));
-    // Only an inserted pool takes allocations from its parent, so all entries name the same pool.
+    // Find the pool that the change inserts, if any. Only an inserted pool takes allocations from its parent, so all
+    // entries of `moved_from_parent` name that pool.
     let inserted = redraft
         .moved_from_parent
         .values()
@@ -64,8 +65,8 @@ pub(super) fn dhcp_ranges_after_plan(
     (current, former)
 }
 
-/// Checks that the drafted pools keep all DHCP ranges of their sources, that no address in a range becomes unusable,
-/// and that no drafted child pool overlaps a range of its drafted parent.
+/// Checks that the drafted pools keep all DHCP ranges of their source pools, that no address in a range becomes
+/// unusable, and that no drafted child pool overlaps a range of its drafted parent.
 pub(super) fn plan_dhcp_ranges_check(
     store: &Store,
     redraft: &PlanDraft,

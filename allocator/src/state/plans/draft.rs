@@ -1,5 +1,5 @@
-//! The draft of a change, which holds the pools as they will be afterwards, and the helpers that build a draft. These
-//! also choose the subnet and gateway of each block.
+//! The draft of a change of the address plan, which holds the pools as they will be afterwards, and the helpers that
+//! build a draft. The helpers also choose the subnet and gateway of each block.
 
 use alloc::collections::BTreeMap;
 use alloc::format;

@@ -46,7 +46,8 @@ pub(super) fn check_new_gateways_unallocatable(
         }
         let (around, _) = containment_chain(store, after.tenant, &after.space, single);
         let other = around.last().filter(|other| !draft.sources.contains(other));
-        // A new ancestor cannot allocate what this pool takes from it.
+        // Ignore a pool that becomes this pool's ancestor, because an ancestor cannot allocate the addresses that this
+        // pool takes from it.
         let is_below = around
             .iter()
             .any(|container| draft.sources.contains(container));
@@ -98,7 +99,8 @@ pub(super) fn check_plan_keeps_gateways(
     Ok(())
 }
 
-/// Checks that the part of a split pool that has the shared gateway is not deleted when it is empty.
+/// Refuses a split whose parts share a gateway, if `keepEmptySeconds` would delete the part with the gateway once that
+/// part is empty.
 pub(super) fn check_split_keeps_gateway(
     store: &Store,
     id: PoolId,

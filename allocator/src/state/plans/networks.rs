@@ -81,8 +81,8 @@ fn check_gateways_avoid_holders(store: &Store, plan: &ValidatedPlan) -> Result<(
             new_gateways.insert(gateway, after);
         }
     }
-    // The search above misses the holders of a pool that changes its space, because the index still has that pool in
-    // its old space. Check these holders against the gateways of the new space.
+    // Check the holders of each pool that changes its space against the gateways of the new space.
+    // `holder_under_new_gateway` misses these holders, because the index still has their pool in its old space.
     for (id, after) in arriving {
         for cidr in after.cidrs() {
             let tenants = pool_and_ancestors_after_plan(store, &plan.draft, *id)

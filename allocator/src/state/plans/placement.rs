@@ -200,7 +200,8 @@ fn assign_child_blocks_to_parents(
     Ok(leaving)
 }
 
-/// Checks the new blocks of a reshaped child pool against the rules that its parent applies to a new child pool.
+/// Checks the new blocks of a child pool whose blocks or parent change against the rules that its parent applies to a
+/// new child pool.
 fn check_parent_allows_blocks(
     store: &Store,
     plan: &ValidatedPlan,

@@ -99,9 +99,9 @@ fn route_changes_by_pool(store: &Store, plan: &ValidatedPlan) -> BTreeMap<PoolId
     changes.collect()
 }
 
-/// Returns the affected claims, each with its pool after the change. The claims in replaced or taken-in CIDRs come
-/// first. The claims whose routes change follow until the list has [`PLAN_CLAIMS_MAX`] entries, but not from other
-/// tenants' pools, whose contents are private.
+/// Returns the affected claims, each with its pool after the change. The claims in CIDRs that the change replaces, or
+/// that an inserted pool takes over, come first. The claims whose routes change follow until the list has
+/// [`PLAN_CLAIMS_MAX`] entries, but not from other tenants' pools, whose contents are private.
 fn claims_affected_by_plan(
     store: &Store,
     plan: &ValidatedPlan,

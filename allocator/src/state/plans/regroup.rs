@@ -1,4 +1,4 @@
-//! Drafts a split and a merge.
+//! Drafts the split of a pool and the merge of pools.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -62,8 +62,8 @@ pub(super) fn draft_pool_split(
     for ((part, name), new) in parts.into_iter().zip(names).zip(vacant_pool_ids(store)) {
         let mut draft = pool_draft_with_blocks(store, id, Vec::from([part]));
         (draft.spec.name, draft.spec.aliases) = (name, aliases.clone());
-        // Only routed parts reserve the ends of their own CIDRs, since the other parts share a subnet. The ends of the
-        // old CIDRs stay reserved as exclusions.
+        // Only the parts of a routed split reserve the ends of their own CIDRs, since the parts of any other split
+        // share a subnet. The ends of the old CIDRs stay reserved as exclusions.
         draft.spec.reservations = draft.spec.reservations.filter(|_| routed);
         redraft.pools.insert(new, draft);
     }
@@ -181,8 +181,8 @@ pub(super) fn draft_pool_merge(
         {
             check_claims_may_leave_pool(other)?;
             check_child_has_no_other_owner(spec, &other.spec)?;
-            // With typed marks, `taken_from` holds the same fact. So the annotation is skipped if the pool has no room
-            // for it, which would fail the merge.
+            // Under `MarksAreTyped`, skip the taken-from annotation if the pool has no room for it, because adding it
+            // would fail the merge. The field `taken_from` records the same fact.
             if !is_typed || spec.annotations.len() < LABELS_MAX {
                 inherit_taken_from_annotation(spec, &other.spec);
             }
@@ -270,9 +270,9 @@ fn add_missing_metadata(spec: &mut PoolSpec, other: &PoolSpec) {
     }
 }
 
-/// Merges the manager and `taken_from` of `other` into `spec`, the draft of the pool `kept`. That pool keeps its
-/// manager unless `other` belongs to a CNI network, and never gains Terraform's marker. Its own name and aliases are
-/// not added to `taken_from`, because hosts that use those names are back in their pool.
+/// Merges the manager and `taken_from` of `other` into `spec`, the draft of the pool `kept`. The merged pool keeps the
+/// manager of `kept` unless `other` belongs to a CNI network, and never gains Terraform's marker annotation. The name
+/// and aliases of `kept` are not added to `taken_from`, because hosts that use those names are back in their pool.
 fn merge_marks(spec: &mut PoolSpec, kept: &PoolSpec, other: &PoolSpec) {
     if !kept
         .annotations
@@ -302,8 +302,9 @@ fn check_child_has_no_other_owner(parent: &PoolSpec, child: &PoolSpec) -> Result
     )))
 }
 
-/// Copies the annotation that names the source of taken-in claims from a merged child to its parent, if the parent has
-/// none. Does nothing if the annotation names the parent, because the claims are then back in their pool.
+/// Copies the taken-from annotation, which names the pool that a child's claims came from, from a merged child to its
+/// parent, if the parent has none. Does nothing if the annotation names the parent, because the claims are then back in
+/// their pool.
 fn inherit_taken_from_annotation(parent: &mut PoolSpec, child: &PoolSpec) {
     let Some((key, from)) = child
         .annotations

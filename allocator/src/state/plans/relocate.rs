@@ -1,4 +1,4 @@
-//! Drafts a move, an insertion and a rename.
+//! Drafts the move, the insertion and the renaming of a pool.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -162,7 +162,8 @@ pub(super) fn draft_pool_insertion(
     let mut redraft = PlanDraft::new(tenant);
     for id in inside {
         let pool = store.pool(id);
-        // Other tenants' pools and hosts' blocks are not moved, so a later check reports them as conflicts.
+        // Move only the tenant's own pools below the new pool, and no host's child pool. A later check reports the
+        // pools that stay as conflicts.
         if pool.tenant == tenant && !pool.is_host_block() {
             let draft = PoolDraft {
                 parent: Some(new),

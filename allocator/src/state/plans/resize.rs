@@ -29,9 +29,9 @@ use super::legacy_guards::resize_refused_for_gateway;
 use super::placement::complete_and_validate_plan;
 use super::validated::ValidatedPlan;
 
-/// Maximum number of alternative sizes that are checked in full.
+/// Maximum number of alternative sizes that are fully validated to find a suggestion for a blocked resize.
 const ALTERNATIVE_SIZES_MAX: usize = 3;
-/// Maximum number of blocks after a root's CIDR that are examined for a free one.
+/// Maximum number of blocks after a root pool's CIDR that are examined to suggest a free block for a blocked resize.
 const ADJACENT_BLOCKS_EXAMINED_MAX: usize = 256;
 
 pub(super) fn validated_resize_plan(
@@ -174,7 +174,8 @@ fn suggest_additional_block(
         return None;
     }
     let pool = store.pool(id);
-    // To double its size, a pool needs one more block of the size that it has.
+    // Suggest a block as large as the largest part that the resize would add. For example, to double its size, a pool
+    // needs one more block of the size that it has.
     let length = subtract_blocks(cidr, old)
         .iter()
         .map(|part| part.length())

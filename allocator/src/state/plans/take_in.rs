@@ -113,7 +113,8 @@ fn allocations_to_transfer(
     Ok(taken_in)
 }
 
-/// Checks that the pool is not a host's block or a CNI network's pool, since hosts find their claims by such a pool.
+/// Checks that the pool is neither a host's child pool nor a CNI network's pool. Claims must not leave such a pool,
+/// since hosts find their claims by it.
 pub(super) fn check_claims_may_leave_pool(pool: &Pool) -> Result<(), Rejection> {
     if !pool.is_host_block() && !pool.is_of_cni_network() {
         return Ok(());
@@ -124,7 +125,8 @@ pub(super) fn check_claims_may_leave_pool(pool: &Pool) -> Result<(), Rejection> 
     )))
 }
 
-/// The specification of the new pool, with the settings of the parent on which its claims depend.
+/// Returns the specification of an inserted pool, with those settings of its parent on which the claims that it takes
+/// over depend.
 fn spec_with_parent_settings(own: &PoolSpec, parent: &PoolSpec, cidrs: &[Prefix]) -> PoolSpec {
     let widest = shortest_prefix_length(cidrs.iter().copied());
     let fits = |length: &u8| *length >= widest;

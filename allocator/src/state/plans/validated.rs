@@ -17,8 +17,8 @@ pub(super) struct ValidatedPlan {
     /// The claims in the CIDRs that are replaced or that an inserted pool takes in, each with its pool after the
     /// change.
     pub(super) claims: Vec<(AllocationId, PoolId)>,
-    /// The reservations that the commit removes: all in the CIDRs that are replaced or taken in, and the reservations
-    /// of gateways whose addresses child pools take over.
+    /// The reservations that the commit removes: all in the CIDRs that are replaced or that an inserted pool takes
+    /// over, and the reservations of gateways whose addresses child pools take over.
     pub(super) reservations: Vec<AllocationId>,
 }
 

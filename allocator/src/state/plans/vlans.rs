@@ -32,7 +32,8 @@ use super::draft::{PoolDraft, format_truncated_list};
 use super::validated::{ValidatedPlan, pool_after_plan};
 
 /// Writes a moved pool's current VLAN domain and ranges into its draft, unless a new ancestor has a domain or belongs
-/// to another tenant. If the pool left its domain, `next` could choose the pool's ID again there.
+/// to another tenant. Otherwise the pool would leave its domain, where a request for the `next` VLAN ID could then get
+/// the pool's ID again.
 pub(super) fn keep_vlan_domain(store: &Store, pool: &Pool, draft: &mut PoolDraft) {
     let above = || {
         draft
@@ -136,7 +137,8 @@ pub(super) fn has_overridden_vlan_label(store: &Store, spec: &PoolSpec) -> bool 
         && spec.vlan_label().and_then(vlan_id_in_text) != spec.own_vlan()
 }
 
-/// Checks that a change of the plan gives no domain an ID twice, and that the caller's role may change domains.
+/// Checks that a change of the plan puts no VLAN ID into a domain twice, and that the caller's access role may change
+/// VLAN domains.
 pub(super) fn plan_vlans_check(
     store: &Store,
     pool_limit: Option<&PoolLimit>,
@@ -170,7 +172,7 @@ pub(super) fn plan_vlans_check(
     Ok(())
 }
 
-/// Checks that no two pools with the same ID of their own come together in one domain.
+/// Checks that, after the change, no two pools in one VLAN domain set the same VLAN ID themselves.
 fn check_own_ids_after_plan(store: &Store, plan: &ValidatedPlan) -> Result<(), Rejection> {
     let lineage = |id| lineage_after_plan(store, plan, id);
     let duplicates = new_vlan_duplicates(&pools_after_plan(store, plan), |vlan, id| {
@@ -189,7 +191,8 @@ fn check_own_ids_after_plan(store: &Store, plan: &ValidatedPlan) -> Result<(), R
 fn pools_after_plan<'s>(store: &'s Store, plan: &'s ValidatedPlan) -> PoolsAfterChange<'s> {
     let written = plan.draft.pools.iter().map(|(id, draft)| {
         let vlan = effective_vlan(lineage_after_plan(store, plan, *id));
-        // A merged pool continues the VLAN of whichever pool had its ID.
+        // As the pool's state before the change, prefer the source pool that had the same VLAN ID, because a merged
+        // pool continues that pool's VLAN.
         let sources = draft.sources.iter().map(|source_id| store.pool(*source_id));
         let before = sources.min_by_key(|source| vlan_of(store, source) != vlan);
         let after = pool_after_plan(store, plan, *id);

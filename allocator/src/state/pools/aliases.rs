@@ -208,7 +208,7 @@ fn alias_cidr_views(pool: &Pool, name: &Name) -> Vec<PoolCidrView> {
     parts.collect()
 }
 
-/// Adds the figures and DHCP ranges of `other` to the first view, and returns that view.
+/// Adds the counts and DHCP ranges of the view `other` to the view `one`, and returns the sum.
 #[expect(clippy::needless_pass_by_value, reason = "the signature of `reduce`")]
 fn sum_pool_view_counts(mut one: PoolView, other: PoolView) -> PoolView {
     let (ours, theirs) = (one.capacity, other.capacity);

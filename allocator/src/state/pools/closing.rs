@@ -29,8 +29,9 @@ pub(crate) fn check_pool_open(pool: &Pool) -> Result<(), Rejection> {
     Err(pool_closed_rejection(pool))
 }
 
-/// Checks that pods may get addresses from the pool during a roll call: the pool must have been opened explicitly. A
-/// host's block only must not be closed, because it opens with its parent.
+/// Checks that pods may get addresses from the pool during a roll call, while the tenant's hosts are asked for their
+/// addresses. The pool must have been opened explicitly. For a host's child pool it is enough not to be closed, because
+/// such a pool opens with its parent.
 pub(crate) fn check_pool_open_to_pods(pool: &Pool) -> Result<(), Rejection> {
     if pool.closure == Closure::Never && !pool.is_host_block() {
         return Err(pool_closed_rejection(pool));
@@ -57,8 +58,8 @@ pub(crate) fn pool_open(
     Ok(Outcome::PoolEdited(Box::new(pool_view(txn.store(), id))))
 }
 
-/// Opens a closed pool and its hosts' blocks. During a roll call, it also marks a pool that was never closed as opened,
-/// so that pods may use the pool.
+/// Opens a closed pool and its hosts' child pools. During a roll call (while the tenant's hosts are asked for their
+/// addresses), it also marks a pool that was never closed as opened, so that pods may use the pool.
 pub(super) fn pool_open_commit(txn: &mut Txn<'_>, id: PoolId) {
     let pool = txn.store().pool(id);
     if pool.closure == Closure::Never && has_roll_call(txn.store(), &pool.spec.tenant) {
@@ -134,7 +135,8 @@ pub(crate) fn new_pool_closed_state(
         || parent.is_some_and(|parent| controllers_of(store, parent).next().is_some());
     let is_closed = match parent {
         Some(parent) if parent.is_closed() => true,
-        // This is the block of a host that arrives late, when the parent is open again.
+        // A pool with `keepEmptySeconds` is the child pool of a host that arrives late, when the parent is open again,
+        // so it starts open.
         Some(_) if spec.keep_empty_seconds.is_some() => false,
         Some(_) | None if has_controllers && origin == PoolCreationOrigin::Recovery => true,
         Some(_) | None => {

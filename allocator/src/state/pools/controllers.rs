@@ -52,7 +52,8 @@ pub(crate) fn check_controller_listed(
     ))
 }
 
-/// Checks that every controller of a closed pool has reported without conflicts (invariant 2 of this module).
+/// Checks that every load balancer controller of a closed pool has reported without conflicts (invariant 2 of this
+/// module).
 pub(super) fn check_controllers_reported(store: &Store, pool: &Pool) -> Result<(), Rejection> {
     if !pool.is_closed() {
         return Ok(());
@@ -74,7 +75,7 @@ pub(super) fn check_controllers_reported(store: &Store, pool: &Pool) -> Result<(
     )))
 }
 
-/// Whether `name` is a controller of one of the tenant's closed pools. Walks through all pools.
+/// Whether `name` is a load balancer controller of one of the tenant's closed pools. Walks through all pools.
 pub(crate) fn is_controller_of_closed_pool(store: &Store, tenant: TenantId, name: &Name) -> bool {
     store.tables().pools.iter().any(|(_, pool)| {
         pool.tenant == tenant
@@ -83,8 +84,8 @@ pub(crate) fn is_controller_of_closed_pool(store: &Store, tenant: TenantId, name
     })
 }
 
-/// Discards the reports of a new pool's controllers if the pool starts closed. A report says nothing about a pool that
-/// was created after it.
+/// Discards the recovery reports of a new pool's load balancer controllers if the pool starts closed. A report says
+/// nothing about a pool that was created after the report.
 pub(super) fn discard_reports_of_controllers(txn: &mut Txn<'_>, id: PoolId) {
     let store = txn.store();
     let pool = store.pool(id);
@@ -98,7 +99,7 @@ pub(super) fn discard_reports_of_controllers(txn: &mut Txn<'_>, id: PoolId) {
     txn.tenant_replace(tenant, record);
 }
 
-/// The controllers that a pool or an ancestor of the same tenant lists. A name may repeat.
+/// The load balancer controllers that a pool or an ancestor of the same tenant lists. A name may repeat.
 pub(super) fn controllers_of<'s>(
     store: &'s Store,
     pool: &'s Pool,

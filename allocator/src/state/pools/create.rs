@@ -202,7 +202,8 @@ fn pool_create_decide(
     check_gateway_reservation_access(store, &[], &record)?;
     let mut reserved = make.excluded_blocks;
     dhcp::reserve_dhcp_ranges(&record, &mut reserved)?;
-    // An import or a recovery records a pool that already existed, so it skips these checks.
+    // Check gateways and exclusions only for a really new pool. An import or a recovery records a pool that already
+    // existed.
     if spec.exported.is_empty() && origin == PoolCreationOrigin::Request {
         check_derived_gateways(store, None, &record)?;
         dhcp::check_no_new_exclusion_in_range(None, &record)?;
@@ -211,7 +212,8 @@ fn pool_create_decide(
     Ok(PoolCreateDecision::NewPool(Box::new(record), reserved))
 }
 
-/// Sets `manager` and `taken_from`, which a released client or an old export states only in labels or annotations.
+/// Sets a new pool's `manager` and `taken_from`, which a client of an earlier release or an old export states only in
+/// labels or annotations.
 fn resolve_new_pool_marks(store: &Store, record: &mut Pool, request: &PoolSpec) {
     if !store.is_rule_active(VersionedRule::MarksAreTyped) {
         return;
@@ -234,21 +236,22 @@ fn pool_repeat_decide(
     origin: PoolCreationOrigin,
 ) -> Result<PoolCreateDecision, Rejection> {
     if let (Some((parent, _)), PoolCreationOrigin::Request) = (store.pool(id).parent, origin) {
-        // As with a repeated claim, a closed parent refuses the request: the block may have changed hands.
+        // Refuse the retry if the parent is closed, as for a repeated claim, because the child's block may have changed
+        // hands after the backup.
         check_pool_open(store.pool(parent))?;
     }
     let pool = store.pool(id);
     let mut asked = spec.clone();
     asked.exported = Vec::new();
-    // A released client cannot state these fields, so omitted fields match the pool's. Only a new export, which has
-    // `formerAddresses`, means that they are unset.
+    // A client of an earlier release cannot state `returnByName` or `dhcpRanges`, so if they are omitted, they match
+    // the pool's. Omitting them means that they are unset only in a new export, which has `formerAddresses`.
     if exported_former.is_none() {
         asked.lifecycle.return_by_name |= pool.spec.lifecycle.return_by_name;
         if asked.dhcp_ranges.is_empty() {
             asked.dhcp_ranges.clone_from(&pool.spec.dhcp_ranges);
         }
     }
-    // No released export has `controllers`, so an empty list matches the pool's.
+    // The exports of earlier releases have no `controllers`, so an empty list matches the pool's.
     if asked.controllers.is_empty() {
         asked.controllers.clone_from(&pool.spec.controllers);
     }

@@ -2,7 +2,7 @@
 //!
 //! 1. The pool reserves its ranges, so it never chooses an address in a range. A claim that was there first stays, and
 //!    is out of policy until an operator confirms it as a fixed host.
-//! 2. ipamd does not know the leases. So addresses that leave a range stay reserved as a former range, and only a
+//! 2. ipamd does not know the DHCP leases. So addresses that leave a range stay reserved as a former range, and only a
 //!    cascade deletes a pool that has a current or former range.
 
 use alloc::format;
@@ -15,8 +15,8 @@ use crate::state::store::Store;
 use crate::state::validation::{count_limit_check, format_block_list, invalid_field_rejection};
 use crate::types::{DhcpRange, ExclusionKind, Prefix, Range, Rejection, len_to_u64};
 
-/// Returns the former ranges after an edit changes the current ranges from `before` to `after`. Addresses that leave
-/// the current ranges stay reserved for `grace_seconds`, or until they are reclaimed if that is `None`.
+/// Returns the former DHCP ranges after an edit changes the current ranges from `before` to `after`. Addresses that
+/// leave the current ranges stay reserved for `grace_seconds`, or until they are reclaimed if that is `None`.
 pub(super) fn former_ranges_after_edit(
     store: &Store,
     former: &[FormerDhcpRange],
@@ -42,8 +42,8 @@ pub(super) fn former_ranges_after_edit(
     former
 }
 
-/// Checks that no current or former range of an edited pool overlaps a child pool. Otherwise the child could allocate
-/// leased addresses.
+/// Checks that no current or former DHCP range of an edited pool overlaps a child pool. Otherwise the child could
+/// allocate leased addresses.
 pub(super) fn check_dhcp_ranges_avoid_children(
     store: &Store,
     id: PoolId,
@@ -65,7 +65,7 @@ pub(super) fn check_dhcp_ranges_avoid_children(
     Ok(())
 }
 
-/// Checks a pool's ranges, and adds them to the blocks that it reserves.
+/// Checks a pool's DHCP ranges, and adds them to the blocks that the pool reserves.
 pub(super) fn reserve_dhcp_ranges(
     pool: &Pool,
     reserved: &mut ReservedBlocks,
@@ -83,7 +83,7 @@ pub(super) fn reserve_dhcp_ranges(
     )
 }
 
-/// Checks that a pool's current and former ranges are disjoint and lie in it.
+/// Checks that a pool's current and former DHCP ranges are disjoint and lie in the pool.
 pub(crate) fn check_dhcp_ranges(pool: &Pool) -> Result<(), Rejection> {
     let refuse = |problem: String, allowed: String| {
         Err(invalid_field_rejection("dhcpRanges", &problem, allowed))
@@ -168,7 +168,7 @@ pub(crate) fn check_no_leased_range(pool: &Pool) -> Result<(), Rejection> {
     })
 }
 
-/// The parts of former ranges that lie in none of the holes.
+/// Returns the parts of the former DHCP ranges that lie outside all ranges in `holes`.
 pub(super) fn former_ranges_without(
     former: &[FormerDhcpRange],
     holes: &[Range],
@@ -186,7 +186,7 @@ pub(super) fn former_ranges_without(
     parts.collect()
 }
 
-/// The parts of the current ranges that an ordinary exclusion covers, each with its range.
+/// Returns each part of a current DHCP range that an ordinary exclusion covers, as `(part, DHCP range)`.
 fn excluded_parts_of_ranges(pool: &Pool) -> impl Iterator<Item = (Range, Range)> {
     pool.spec.dhcp_ranges.iter().flat_map(|leased| {
         let listed = pool

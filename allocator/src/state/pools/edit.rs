@@ -202,7 +202,8 @@ fn keep_former_addresses(
     former: &mut FormerAddressEdit,
 ) -> Result<(), Rejection> {
     let pool = store.pool(id);
-    // An empty `exclude` frees the former addresses, and an import states its own.
+    // The edit replaces the former addresses if it empties `exclude`, which frees them, or if it is an import, which
+    // states its own.
     let is_replaced = spec.exclude.is_empty() || former.is_imported;
     if store.is_rule_active(VersionedRule::EditKeepsGateways) {
         gateways::preserve_gateway_addresses(pool, fields);
@@ -289,8 +290,8 @@ fn diff_edited_reservations(
     })
 }
 
-/// Resolves the fields of a child pool. It keeps what it inherited at its creation, unless its own subnet or
-/// gateway is edited.
+/// Resolves the fields of an edited child pool. The pool keeps the subnet and gateway that it inherited at its
+/// creation, unless the edit changes its own subnet or gateway.
 fn resolve_edited_child_fields(
     store: &Store,
     pool: &Pool,
@@ -323,7 +324,7 @@ fn check_no_other_root_overlap(
     own: PoolId,
 ) -> Result<(), Rejection> {
     let around = store.index().root_overlapping(tenant, space, cidr);
-    // The search is short: it passes over only the pool's own blocks.
+    // The search for another pool's root CIDR inside `cidr` is short, because it skips only this pool's own blocks.
     let inside = store.index().roots_inside(tenant, space, cidr);
     match around
         .into_iter()
@@ -444,7 +445,7 @@ fn pool_edit_commit(txn: &mut Txn<'_>, edited: ValidatedPoolEdit) -> Result<(), 
     Ok(())
 }
 
-/// The record of a pool with these settings.
+/// Returns the pool's record with the edited specification and the fields resolved from that specification.
 fn edited_pool_record(before: &Pool, spec: PoolSpec, fields: &ResolvedPoolFields) -> Pool {
     Pool {
         spec: Arc::new(spec),

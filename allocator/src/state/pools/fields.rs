@@ -401,7 +401,7 @@ impl PrefixLengthBounds {
         Ok(Self { min, max, default })
     }
 
-    /// The specified limits, with defaults for the missing ones.
+    /// Returns the prefix length limits that `spec` sets, with defaults for the missing limits.
     pub(crate) fn with_defaults(spec: &PoolSpec, family: Family, widest: u8) -> Self {
         let bits = family.bits();
         let max = spec.max_prefix_length.unwrap_or(bits);

@@ -46,7 +46,8 @@ pub(crate) fn former_address_exclusion(
     }
 }
 
-/// Returns `kind`, or `Untyped` before state version 6, which was the first to store kinds.
+/// Returns the kind with which to store an exclusion: `kind`, or `Untyped` before state version 6, which was the first
+/// to store kinds.
 pub(crate) fn exclusion_kind_to_store(store: &Store, kind: ExclusionKind) -> ExclusionKind {
     if store.is_rule_active(VersionedRule::MarksAreTyped) {
         kind
@@ -55,8 +56,8 @@ pub(crate) fn exclusion_kind_to_store(store: &Store, kind: ExclusionKind) -> Exc
     }
 }
 
-/// Gives the exclusions of a new or edited pool their kinds. Takes the former addresses that the request states out of
-/// `spec`, and returns the pool's former DHCP ranges. `before` is `None` for a new pool.
+/// Sets the kind (ordinary or former address) of each exclusion of a new or edited pool. Takes the former addresses
+/// that the request states out of `spec`, and returns the pool's former DHCP ranges. `before` is `None` for a new pool.
 pub(super) fn resolve_former_addresses(
     store: &Store,
     before: Option<&Pool>,
@@ -189,7 +190,8 @@ fn type_exclusions_as_listed(exclude: &mut [Exclusion]) {
     }
 }
 
-/// Gives the entries of an edited list the kinds that their addresses had.
+/// Gives each entry of an edited `exclude` list the kind (ordinary or former address) that its address had before the
+/// edit.
 fn keep_exclusion_kinds(before: &Pool, exclude: &mut [Exclusion]) {
     // Match from the end of the list, where ipamd adds its own entries. A list that a client sends back then keeps its
     // kinds, even if it has an address twice.

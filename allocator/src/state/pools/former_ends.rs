@@ -28,8 +28,9 @@ use super::former::former_address_exclusion;
 use super::gateways::{has_host_in_overlap, has_hosts};
 use super::skipped::exclude_widened_subnet_ends;
 
-/// Adds the former ends that a changed pool must reserve to its exclusions. `spec`, `fields` and `parent` describe the
-/// pool `id` after the change, and `sources` are the existing pools whose addresses it gets.
+/// Adds to a changed pool's exclusions the ends of its former subnets (network, broadcast or anycast addresses) that it
+/// must reserve. `spec`, `fields` and `parent` describe the pool `id` after the change, and `sources` are the existing
+/// pools whose addresses it gets.
 ///
 /// An end is excluded even if a claim or a child pool holds it, so that the pool reserves it when that holder goes.
 pub(crate) fn keep_former_subnet_ends(
@@ -48,7 +49,8 @@ pub(crate) fn keep_former_subnet_ends(
     }
     let changed = ChangedPool { spec, fields };
     let source_pools = || sources.iter().map(|id| store.pool(*id));
-    // An exclusion cannot overlap a DHCP range, which keeps the address from claims anyway.
+    // An end in a DHCP range gets no exclusion. An exclusion cannot overlap a DHCP range, and the range keeps the
+    // address from claims anyway.
     let is_leased = |address: Address| {
         let single = Prefix::single(address);
         source_pools().any(|source| source.leased_range_overlapping(single).is_some())
@@ -59,8 +61,8 @@ pub(crate) fn keep_former_subnet_ends(
             changed.inherits_protection(source, old) && !changed.retains_subnet_of(old)
         });
         for old in changed_blocks {
-            // Skipping an end is not enough for a part of a split. The subnet's hosts may be in another part, so a later
-            // edit of this part would not find the subnet in use.
+            // A part of a split pool must exclude an end even if it would skip that address anyway. The subnet's hosts
+            // may be in another part, so a later edit of this part would not find the subnet in use.
             let is_narrower =
                 |new: &PoolBlock| new.subnet != old.subnet && old.subnet.contains(new.subnet);
             let is_part = !sources.contains(&id) && fields.blocks.iter().any(is_narrower);
@@ -93,8 +95,8 @@ pub(crate) fn keep_former_subnet_ends(
     spec.exclude.extend(former.into_values());
 }
 
-/// Lists the former ends of the pool `source` that lie outside a changed pool, if that pool gets hosts or child
-/// pools of `source`.
+/// Copies into a changed pool's exclusions the former subnet ends of the pool `source` that lie outside the changed
+/// pool. Does so only if the changed pool gets hosts or child pools of `source`.
 pub(crate) fn carry_over_outside_former_ends(
     store: &Store,
     source: PoolId,
@@ -117,8 +119,8 @@ pub(crate) fn carry_over_outside_former_ends(
     }
 }
 
-/// Whether an exclusion is a former end that the hosts of the pool's children may need. The pool keeps it even if it lies
-/// outside the pool's CIDRs, and the pool itself has no hosts.
+/// Whether an exclusion is a former subnet end (such as a broadcast address) that the hosts of the pool's children may
+/// need. The pool keeps such an exclusion even if it lies outside the pool's CIDRs, and the pool itself has no hosts.
 pub(super) fn is_former_end_of_children(store: &Store, id: PoolId, exclusion: &Exclusion) -> bool {
     store.is_rule_active(VersionedRule::ChangedSubnetsKeepTheirEnds)
         && is_former_end_exclusion(exclusion)
@@ -142,7 +144,7 @@ impl ChangedPool<'_> {
         self.fields.blocks.iter().any(is_unreserved_in) && !self.excludes(address)
     }
 
-    /// Whether the address lies outside the pool, and the pool does not list it yet.
+    /// Whether the address lies outside the pool's CIDRs, and is not yet in the pool's exclusions.
     fn lacks(&self, address: Address) -> bool {
         let mut blocks = self.fields.blocks.iter();
         !blocks.any(|block| block.cidr.contains_address(address)) && !self.excludes(address)
@@ -169,7 +171,8 @@ impl ChangedPool<'_> {
             && blocks.any(|new| has_host_in_overlap(store, source, old.cidr, new.cidr))
     }
 
-    /// Whether the pool does not choose the address, because it is an end of a subnet with a gateway.
+    /// Whether the pool never chooses the address for a host, because the address is an end (such as the broadcast
+    /// address) of a subnet with a gateway.
     fn skips(&self, address: Address) -> bool {
         self.fields.blocks.iter().any(|block| {
             block.cidr.contains_address(address)
@@ -178,8 +181,8 @@ impl ChangedPool<'_> {
         })
     }
 
-    /// Whether the source kept the ends of its block `old` from hosts, in a way that this pool must continue. Turning
-    /// off `usableOnly` is meant to free the ends.
+    /// Whether the pool `source` kept the subnet ends of its block `old` from hosts, in a way that this pool must
+    /// continue. If only `usableOnly` protected the ends, turning it off is meant to free them.
     fn inherits_protection(&self, source: &Pool, old: &PoolBlock) -> bool {
         let was_usable_only = source.spec.usable_only && source.defaults_to_single_address();
         (old.gateway.is_some() && !source.spec.all_addresses)
@@ -203,13 +206,14 @@ impl ChangedPool<'_> {
     }
 }
 
-/// Whether hosts outside the pool's descendants may have been told the subnet of its block `old`. That is not so for a
-/// site, which has a gateway rule only so that its child pools inherit it. Its ends would block its first or last subnet.
+/// Whether hosts outside the pool's descendants may have been told the subnet of the pool's block `old`. This is false
+/// for a site, which has a gateway rule only so that its child pools inherit the rule. Reserving a site's ends would
+/// block its first or last subnet.
 fn is_subnet_in_use(store: &Store, id: PoolId, old: &PoolBlock, new_blocks: &[PoolBlock]) -> bool {
     let pool = store.pool(id);
-    // The hosts of a subnet that extends beyond the block may be in any pool.
+    // A subnet that extends beyond the block counts as in use, because its hosts may be in any pool.
     let is_part_of_subnet = old.subnet != old.cidr;
-    // An empty subnet may have hosts that are not recorded yet.
+    // An empty subnet that is widened counts as in use, because it may have hosts that are not recorded yet.
     let is_empty_and_widened = pool.defaults_to_single_address()
         && store.pool_index(id).usage.children.is_empty()
         && (new_blocks.iter())
@@ -245,7 +249,8 @@ fn has_descendant_using(store: &Store, id: PoolId, subnet: Prefix, end: Address)
     false
 }
 
-/// The former ends that a pool and its ancestors list. There are none for a pool that a change has yet to create.
+/// Returns the former subnet ends in the exclusions of a pool and its ancestors. There are none for a pool that a
+/// change has yet to create.
 fn former_ends_at_or_above(store: &Store, id: Option<PoolId>) -> impl Iterator<Item = &Exclusion> {
     let pool = id.and_then(|id| store.tables().pools.get(id));
     let lineage = (pool.into_iter()).flat_map(|pool| pool_and_ancestors(store.tables(), pool));

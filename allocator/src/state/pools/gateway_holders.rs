@@ -112,7 +112,8 @@ pub(crate) fn holder_in_way_of_gateway(
     let id = allocation_covering(store, pool, single)?;
     let held = store.allocation(id);
     let is_host = held.claim().is_some() && held.is_ordinary_holder();
-    // An exclusion or a reservation in a range does not end the leases there.
+    // An address in a DHCP range counts even if an exclusion or a reservation covers it, because neither ends the DHCP
+    // leases there.
     let is_leased =
         !held.is_subject_to_policy() && store.pool(pool).leased_range_overlapping(single).is_some();
     ((is_host || is_leased) && !is_current_gateway(store, pool, address)).then_some(id)

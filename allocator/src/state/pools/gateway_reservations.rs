@@ -52,7 +52,8 @@ pub(crate) fn sync_gateway_reservations(txn: &mut Txn<'_>) {
         }
         txn.pool_replace(id, pool);
         if txn.store().pool(id).leased_ranges().next().is_some() {
-            // A gateway may have to be cut out of a DHCP range's reservation.
+            // Rebuild all reservations of a pool with DHCP ranges, because a gateway may have to be cut out of a
+            // range's reservation.
             sync_pool_reservations_unlimited(txn, id);
         } else {
             for address in roles.into_keys() {
@@ -63,7 +64,7 @@ pub(crate) fn sync_gateway_reservations(txn: &mut Txn<'_>) {
     }
 }
 
-/// Applies the rules of the active state version to the pools that exist.
+/// Updates the gateway reservations and the exhaustion status of all existing pools to follow the active state version.
 pub(crate) fn activate_gateway_rules(txn: &mut Txn<'_>) {
     let pools: Vec<PoolId> = txn
         .store()
@@ -139,7 +140,8 @@ pub(crate) fn must_respect_gateway(
     let is_same_root =
         root_pool_tenant(store.tables(), user) == root_pool_tenant(store.tables(), pool);
     let named_by = iter::once(user).chain(ancestors_with_gateway(store, user, gateway));
-    // The pool from which a guest was carved counts even if it is no longer shared with the guest's tenant.
+    // Whether `guest` lies in the part that its tenant carved from `host`, a pool of another tenant. A gateway applies
+    // to such a `host` even if `host` is no longer shared with the guest's tenant.
     let is_carved_from = |guest: &Pool, host: &Pool| {
         let parent =
             pool_and_ancestors(store.tables(), guest).find(|above| above.tenant != guest.tenant);

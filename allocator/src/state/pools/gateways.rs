@@ -85,7 +85,8 @@ pub(super) fn addresses_losing_reservation(
         before.default_prefix_length,
         before.family,
     );
-    // An edit that turns off a whole kind of reservation is meant to free those addresses.
+    // Consider only the kinds of reservation that the pool has both before and after the edit. An edit that turns off a
+    // whole kind is meant to free those addresses.
     let both = match (was, now) {
         (DefaultClaimMode::None, _) | (_, DefaultClaimMode::None) => return Vec::new(),
         (DefaultClaimMode::UsableOnly, DefaultClaimMode::UsableOnly) => {
@@ -118,8 +119,8 @@ pub(super) fn addresses_losing_reservation(
     .collect()
 }
 
-/// The exclusions of former addresses in the pool that the edited `exclude` omits, and that the pool must keep. Returns
-/// none if the edit empties the list, which frees them.
+/// Returns the exclusions of former addresses in the pool that the edited `exclude` omits, and that the pool must keep.
+/// Returns none if the edit empties `exclude`, because that frees the former addresses.
 pub(super) fn omitted_automatic_exclusions(
     before: &Pool,
     spec: &PoolSpec,
@@ -138,7 +139,7 @@ pub(super) fn omitted_automatic_exclusions(
             && layout::is_range_within_blocks(&fields.blocks, first, last)
     };
     let left_out = before.spec.exclude.iter().filter(is_left_out);
-    // Restore the standard reason, by which released clients recognize an entry that ipamd has added.
+    // Restore the standard reason, by which clients of earlier releases recognize an exclusion that ipamd has added.
     left_out
         .filter_map(|exclusion| {
             Some(Exclusion {
@@ -188,8 +189,9 @@ pub(super) fn has_host_in_overlap(store: &Store, id: PoolId, own: Prefix, other:
     found
 }
 
-/// Excludes the gateways that the hosts of the pool `source` still use, but that the pool with `spec` and `fields` does
-/// not have. That pool gets the hosts. `used` lists the gateways of `source` to consider.
+/// Adds to `spec` an exclusion for each gateway that the hosts of the pool `source` still use, but that their pool will
+/// not have after a change. `spec` and `fields` describe the pool that gets the hosts. `used` lists the gateways of
+/// `source` to consider.
 pub(crate) fn carry_over_former_gateways(
     store: &Store,
     source: PoolId,
@@ -225,8 +227,9 @@ pub(crate) fn carry_over_former_gateways(
                     .blocks
                     .iter()
                     .any(|block| block.gateway == Some(address)));
-        // An ordinary exclusion does not reach into a child pool, nor follow the hosts out of the pool. So it replaces
-        // the entry of a former gateway only if the gateway was already a former one and lies in no child pool.
+        // Check whether an exclusion already covers the gateway. An ordinary exclusion counts only if the gateway was
+        // already a former gateway and lies in no child pool, because an ordinary exclusion does not reach into a child
+        // pool, nor follow the hosts out of the pool.
         let is_in_child = child_pool_containing(store, source, address).is_some();
         let is_listed = spec.exclude.iter().any(|exclusion| {
             (exclusion.first, exclusion.last) == (address, address)

@@ -23,7 +23,8 @@ pub(crate) fn gateways_reserved_for_others(store: &Store, id: PoolId) -> Vec<(Ad
     let mut kept = Vec::new();
     for block in blocks_in_wider_subnet(store, pool) {
         let is_inside = |gateway: &Address| block.cidr.contains_address(*gateway);
-        // The pool can reserve another pool's gateway only as its own gateway, or as an exclusion for a former gateway.
+        // Skip a block that reserves no gateway. A pool can reserve another pool's gateway only as its own gateway, or
+        // as an exclusion for a former gateway.
         if !block.gateway.iter().any(is_inside) && pool.spec.exclude.is_empty() {
             continue;
         }

@@ -65,7 +65,8 @@ pub(super) fn unallocated_parts_to_reserve(
     id: PoolId,
     excluded_blocks: &ReservedBlocks,
 ) -> Result<ReservedBlocks, Rejection> {
-    // Other pools' gateways do not count towards the limit.
+    // Raise the limit on reservations, so that the gateways which this pool reserves for other pools do not count
+    // towards it.
     let limit = RESERVATIONS_MAX.saturating_add(store.pool(id).gateways.len());
     unallocated_parts_up_to(store, id, excluded_blocks, limit)
 }
@@ -129,7 +130,8 @@ pub(crate) fn sync_pool_reservations(txn: &mut Txn<'_>, id: PoolId) -> Result<()
     Ok(())
 }
 
-/// Like [`sync_pool_reservations`], but without a limit, for a change that cannot be refused.
+/// Updates a pool's reservations like [`sync_pool_reservations`], but without a limit on their number, for a change
+/// that cannot be refused.
 pub(super) fn sync_pool_reservations_unlimited(txn: &mut Txn<'_>, id: PoolId) {
     let store = txn.store();
     let wanted =

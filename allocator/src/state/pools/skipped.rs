@@ -40,8 +40,8 @@ pub(crate) fn refresh_exhaustion_below(txn: &mut Txn<'_>, mut pools: Vec<PoolId>
     }
 }
 
-/// Excludes the skipped ends of the subnets of the pools `sources`, if they lie inside a wider subnet of `blocks`.
-/// Hosts with the old mask could not reach a host that got such an address.
+/// Excludes the skipped ends (such as the broadcast address) of the subnets of the pools `sources`, if these ends lie
+/// inside a wider subnet of `blocks`. Hosts with the old mask could not reach a host that got such an address.
 ///
 /// This is the rule of state version 7. From version 8 on, [`super::former_ends`] replaces it.
 pub(super) fn exclude_widened_subnet_ends(

@@ -15,14 +15,14 @@ use crate::state::store::index::pool::PoolIndex;
 use crate::state::store::index::utilization::CidrsByUtilization;
 use crate::types::{Address, Prefix, Range, Rejection, Strategy, address_number};
 
-/// Maximum number of skipped addresses that a rejection lists.
+/// Maximum number of skipped addresses, such as name servers, that the rejection for an exhausted pool lists.
 const SKIPPED_ADDRESSES_SHOWN_MAX: usize = 8;
 
 /// The prefix length to search for, and the ranges to search in.
 #[derive(Debug, Clone, Copy)]
 struct BlockSearchCriteria<'a> {
     length: u8,
-    /// The spans are disjoint and sorted by address.
+    /// The address ranges to search in, disjoint and sorted by address.
     spans: &'a [AddressSpan],
 }
 
@@ -159,7 +159,7 @@ fn tries_overlapping(index: &PoolIndex, span: AddressSpan) -> impl Iterator<Item
     rest.take_while(move |trie| address_number(trie.cidr().first()) <= span.last)
 }
 
-/// The lowest block in a free block of a wanted size.
+/// Returns the lowest block of the searched length that lies in a free block whose size `wanted` accepts.
 fn find_first_fit(
     index: &PoolIndex,
     nodes: &TrieNodeStore,
@@ -197,7 +197,8 @@ fn find_in_largest_free_block(
         .find_map(|hole| find_first_fit(index, nodes, search, Wanted::Exactly(hole)))
 }
 
-/// The lowest block after the cursor, or else the lowest overall.
+/// Returns the lowest free block of the searched length after the address `cursor`, or else the lowest such block
+/// overall.
 fn find_next_fit(
     index: &PoolIndex,
     nodes: &TrieNodeStore,
@@ -225,7 +226,7 @@ fn find_next_fit(
     found.or_else(|| find_first_fit(index, nodes, search, wanted))
 }
 
-/// The lowest block in the least utilized CIDR that has one.
+/// Returns the lowest free block of the searched length in the least utilized CIDR that has such a block.
 fn find_in_least_utilized_cidr(
     index: &PoolIndex,
     nodes: &TrieNodeStore,

@@ -11,7 +11,8 @@ use crate::types::{Name, PoolSpec, Prefix};
 
 use super::fields::TAKEN_FROM_MAX;
 
-/// Computes `taken_from` for a pool that has only the annotation of 0.4.0.
+/// Computes `taken_from` for a pool that records only in an annotation, as ipamd 0.4.0 did, from which pool it took in
+/// claims.
 pub(crate) fn annotated_taken_from(store: &Store, pool: &Pool) -> BTreeSet<Name> {
     let annotation = pool.spec.annotations.get(TAKEN_FROM_ANNOTATION);
     let Some(name) = annotation.and_then(|text| Name::new(text).ok()) else {

@@ -13,7 +13,7 @@ use crate::types::{Name, Rejection};
 
 use super::vlan_heirs::{HeirConflict, PoolsAfterChange};
 
-/// Two pools that a change would bring into one domain with the same ID.
+/// Two pools that a change would bring into one VLAN domain with the same VLAN ID.
 pub(crate) struct VlanDuplicate<'s> {
     vlan: u16,
     domain: &'s Name,
@@ -21,8 +21,8 @@ pub(crate) struct VlanDuplicate<'s> {
     other: &'s Name,
 }
 
-/// The duplicates that would arise if each pool with an ID of its own had the domain that `domain_after` gives it. Only
-/// the domains that pools leave or enter in the change `after` are examined.
+/// Returns the duplicate VLAN IDs that would arise if each pool that sets its own ID had the domain that `domain_after`
+/// gives it. Only the domains that pools leave or enter in the change `after` are examined.
 pub(crate) fn new_vlan_duplicates<'s>(
     after: &PoolsAfterChange<'s>,
     domain_after: impl Fn(u16, PoolId) -> Option<&'s Name>,
@@ -54,8 +54,8 @@ pub(crate) fn new_vlan_duplicates<'s>(
     duplicates
 }
 
-/// The duplicates that would arise between an ID that a domain inherits and another pool of that domain. `is_allowed`
-/// accepts the conflicts that the request asks for.
+/// Returns the duplicates that would arise between a VLAN ID that a domain inherits from a pool outside it, and another
+/// pool of that domain. `is_allowed` accepts the conflicts that the request asks for.
 pub(crate) fn inherited_vlan_duplicates<'s>(
     after: &PoolsAfterChange<'s>,
     is_allowed: impl Fn(&HeirConflict<'s>) -> bool,
@@ -72,7 +72,7 @@ pub(crate) fn inherited_vlan_duplicates<'s>(
         .collect()
 }
 
-/// Refuses a change that has duplicates, and lists the first of them.
+/// Refuses a change that creates duplicate VLAN IDs. The rejection lists the first few duplicates.
 pub(crate) fn check_no_duplicates(duplicates: &[VlanDuplicate<'_>]) -> Result<(), Rejection> {
     const SHOWN_MAX: usize = 16;
     let Some(first) = duplicates.first() else {

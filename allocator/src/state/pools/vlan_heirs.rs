@@ -21,14 +21,15 @@ pub(crate) struct PoolsAfterChange<'s> {
     pub(crate) tenant: TenantId,
     pub(crate) written: BTreeMap<PoolId, WrittenPool<'s>>,
     pub(crate) removed: BTreeSet<PoolId>,
-    /// Whether the change gives pools their first domain, which accepts the IDs that they have as shared.
+    /// Whether the change gives pools their first VLAN domain. Any duplicate IDs that these pools already have are then
+    /// accepted as shared.
     pub(crate) is_first_domain: bool,
 }
 
 /// A pool that a change creates or rewrites.
 pub(crate) struct WrittenPool<'s> {
     pub(crate) after: &'s Pool,
-    /// The existing pool whose VLAN it continues, or `None` if it continues none.
+    /// The existing pool whose VLAN the written pool continues, or `None` if there is no such pool.
     pub(crate) before: Option<&'s Pool>,
 }
 
@@ -41,17 +42,18 @@ pub(crate) struct VlanUser<'s> {
     pub(crate) source: PoolId,
 }
 
-/// An heir, and a pool of its domain that has the same ID from another source.
+/// A conflict between an heir (a pool that inherits its VLAN ID from outside its domain) and a pool of the same domain
+/// that has the same ID from another source.
 pub(crate) struct HeirConflict<'s> {
     pub(crate) heir: VlanUser<'s>,
     pub(crate) other: VlanUser<'s>,
 }
 
-/// The pools of one domain that have their ID from one source.
+/// The pools of one VLAN domain that get their ID from the same source pool.
 struct SourceInDomain<'s> {
-    /// One of those pools, for the rejection's message.
+    /// Any one of the pools that get their VLAN ID from the source, to name in the rejection's message.
     user: VlanUser<'s>,
-    /// The IDs and domains that those pools had before the change.
+    /// The VLAN IDs and domains that the pools served by the source had before the change.
     former_vlans: BTreeSet<(u16, Option<&'s Name>)>,
 }
 
@@ -61,22 +63,23 @@ impl<'s> PoolsAfterChange<'s> {
         written.map_or_else(|| self.store.pool(id), |written| written.after)
     }
 
-    /// The domains of the written and removed pools before and after the change. Only these domains can lose or gain a
-    /// pool. `None` stands for the pools without a domain.
+    /// The VLAN domains of the written and removed pools before and after the change. Only these domains can lose or
+    /// gain a pool. `None` stands for the pools without a domain.
     pub(super) fn affected_domains(&self) -> BTreeSet<Option<&'s Name>> {
         let after = (self.written.values())
             .filter_map(|written| effective_vlan_domain(self.lineage(written.after)));
         self.former_domains().chain(after.map(Some)).collect()
     }
 
-    /// The domains that the written and removed pools had before the change.
+    /// The VLAN domains that the written and removed pools had before the change.
     fn former_domains(&self) -> impl Iterator<Item = Option<&'s Name>> {
         let ids = self.written.keys().chain(&self.removed);
         let existing = ids.filter_map(|id| self.store.tables().pools.get(*id));
         existing.map(|pool| self.vlan_before(pool).1)
     }
 
-    /// The pools that may be heirs in a new conflict.
+    /// Returns the pools that may inherit their VLAN ID from outside their domain, and that the change may bring into a
+    /// new conflict.
     fn possibly_affected_heirs(&self) -> Vec<PoolId> {
         let index = self.store.index();
         let has_children = |id: &PoolId| {
@@ -84,7 +87,8 @@ impl<'s> PoolsAfterChange<'s> {
             pool.is_some_and(|pool| !pool.usage.child_pools.is_empty())
         };
         let mut heirs = Vec::new();
-        // A pool with descendants can pass its ID on to any domain.
+        // If a changed pool has descendants, examine all of the tenant's possible heirs, because that pool can pass its
+        // VLAN ID on to any domain.
         if self.written.keys().chain(&self.removed).any(has_children) {
             heirs.extend(index.vlans.possible_heirs_of(self.tenant));
         } else {
@@ -96,7 +100,8 @@ impl<'s> PoolsAfterChange<'s> {
         heirs
     }
 
-    /// The heirs that set this domain themselves. Every other heir of the domain is a descendant of one of them.
+    /// Returns the pools that set this VLAN domain themselves, but inherit their ID from outside it. Every other heir
+    /// of the domain is a descendant of one of these pools.
     pub(super) fn heirs_setting(&self, domain: &Name) -> Vec<VlanUser<'s>> {
         let index = &self.store.index().vlans;
         let candidates = index.possible_heirs_in(self.tenant, domain);
@@ -104,8 +109,9 @@ impl<'s> PoolsAfterChange<'s> {
         heirs.filter(|heir| heir.domain == domain).collect()
     }
 
-    /// The conflicts that the change creates. Two sources do not conflict if pools that they serve had one ID in one
-    /// domain before. So existing duplicates stay, and a domain that inherits an ID may get further heirs of it.
+    /// Returns the conflicts over inherited VLAN IDs that the change creates. Two source pools do not conflict if pools
+    /// that they serve had the same ID in the same domain before. So existing duplicates stay, and more pools of a
+    /// domain may inherit an ID that the domain already inherits.
     pub(super) fn new_heir_conflicts(&self) -> Vec<HeirConflict<'s>> {
         let index = &self.store.index().vlans;
         let candidates = self.possibly_affected_heirs().into_iter();
@@ -120,7 +126,8 @@ impl<'s> PoolsAfterChange<'s> {
         let former_domains: BTreeSet<_> = self.former_domains().collect();
         let mut conflicts = Vec::new();
         for ((vlan, domain), by_source) in heirs_by_vlan {
-            // The pools that enter the domain are still indexed under their former ones.
+            // Search the former domains too, because the pools that enter this domain are still indexed under their
+            // former domains.
             let domains = former_domains
                 .iter()
                 .copied()
@@ -154,7 +161,8 @@ impl<'s> PoolsAfterChange<'s> {
         }
     }
 
-    /// Returns the pool's ID, domain and source if it is an heir. No pool is an heir before state version 8.
+    /// Returns the pool's VLAN ID, domain and source if the pool is an heir, that is, if it inherits its ID from
+    /// outside its domain. No pool is an heir before state version 8.
     pub(super) fn as_heir(&self, id: PoolId) -> Option<VlanUser<'s>> {
         let is_active = (self.store).is_rule_active(VersionedRule::InheritedVlansAreTaken);
         self.as_user(id).filter(|user| {
@@ -177,7 +185,7 @@ impl<'s> PoolsAfterChange<'s> {
         })
     }
 
-    /// The ID and domain that a pool had before the change, or `None` if it had no ID.
+    /// The VLAN ID and domain that a pool had before the change, or `None` if it had no ID.
     fn former_vlan_of(&self, user: &VlanUser<'s>) -> Option<(u16, Option<&'s Name>)> {
         let before = match self.written.get(&user.pool) {
             Some(written) => written.before?,

@@ -1,5 +1,5 @@
 //! Keeps a pool's label `vlan` and parameter `vlan` in agreement with its field `vlan` (invariant 25). Selectors and
-//! released clients use the label and the parameter.
+//! clients of earlier releases use the label and the parameter.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -10,7 +10,7 @@ use crate::types::{
     LabelsChange, PoolChange, PoolSpec, Rejection, VLAN_KEY, VlanChoice, vlan_id_in_text,
 };
 
-/// What a request says about one value.
+/// Whether a request leaves a value unmentioned, removes it or sets it.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Stated<T> {
     #[default]
@@ -57,8 +57,8 @@ impl<'r> StatedVlan<'r> {
         stated
     }
 
-    /// The ID in the first label or parameter that the request sets to a new text, or `None` if it changes neither.
-    /// Fails if that text is no VLAN ID.
+    /// Returns the VLAN ID in the label or else the parameter `vlan`, if the request sets it to a new text. Returns
+    /// `None` if the request changes neither. Fails if the new text is no VLAN ID.
     pub(super) fn changed_id(self, before: Option<&PoolSpec>) -> Result<Option<u16>, Rejection> {
         let old = before.map_or([None, None], |spec| {
             [spec.vlan_label(), spec.vlan_parameter()]
@@ -76,7 +76,7 @@ impl<'r> StatedVlan<'r> {
         Ok(None)
     }
 
-    /// Checks that no stated label or parameter names another ID.
+    /// Checks that the request sets neither the label nor the parameter `vlan` to anything but the VLAN ID `id`.
     pub(super) fn check_texts_agree(self, id: u16) -> Result<(), Rejection> {
         for (field, stated) in self.texts() {
             if matches!(stated, Stated::Set(text) if vlan_id_in_text(text) != Some(id)) {
@@ -91,7 +91,7 @@ impl<'r> StatedVlan<'r> {
         Ok(())
     }
 
-    /// Removes the label and the parameter, each unless the request mentions it.
+    /// Removes the label `vlan` and the parameter `vlan` from `spec`, each unless the request mentions it.
     pub(super) fn remove_other_texts(self, spec: &mut PoolSpec) {
         if self.label == Stated::Nothing {
             spec.labels.remove(VLAN_KEY);

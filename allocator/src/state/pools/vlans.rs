@@ -32,19 +32,20 @@ use super::vlan_duplicates::{check_no_duplicates, inherited_vlan_duplicates, new
 use super::vlan_heirs::{HeirConflict, PoolsAfterChange, VlanUser, WrittenPool};
 use super::vlan_label::{Stated, StatedVlan, keep_vlan_label, write_vlan_id};
 
-/// Stands for the ID of a pool that is being created.
+/// The placeholder `PoolId` of a pool that is being created.
 const NEW_POOL_ID: PoolId = PoolId::MAX;
 
-/// The creation or edit of one pool.
+/// The creation or edit of one pool, with what is needed to resolve and check the pool's VLAN ID.
 struct PoolWrite<'s> {
     store: &'s Store,
     pool_limit: Option<&'s PoolLimit>,
     /// The edited pool, or `None` for a new pool.
     id: Option<PoolId>,
-    /// The pool with its new domain and ranges.
+    /// The pool's record, with the VLAN domain and ranges that it has after the write.
     pool: &'s Pool,
     stated: StatedVlan<'s>,
-    /// Whether the request only records what a pool had before an import or recovery, or what its class gives it.
+    /// Whether the request only records the VLAN that a pool had before an import or recovery, or what its class gives
+    /// it.
     is_copy: bool,
 }
 
@@ -156,7 +157,8 @@ impl<'s> PoolWrite<'s> {
         }
     }
 
-    /// Checks the IDs that domains inherit after the write, whose resolved specification is `spec`.
+    /// Checks that the write creates no conflict with a VLAN ID that a domain inherits from a pool outside it. `spec`
+    /// is the written pool's resolved specification.
     fn check_heirs(&self, spec: &PoolSpec) -> Result<(), Rejection> {
         let is_vlan_unchanged = self.before().is_some_and(|before| {
             (before.vlan_text(), &before.vlan.domain) == (spec.vlan_text(), &spec.vlan.domain)
@@ -169,7 +171,8 @@ impl<'s> PoolWrite<'s> {
             ..self.pool.clone()
         };
         let (after, id) = (self.pools_with_written(&resolved), self.written_id());
-        // A new pool has no descendants, so it can only conflict as an heir itself.
+        // A new pool has no descendants, so it can cause a conflict only if it inherits its own VLAN ID from outside
+        // its domain.
         if self.id.is_none() && after.as_heir(id).is_none() {
             return Ok(());
         }
@@ -183,15 +186,15 @@ impl<'s> PoolWrite<'s> {
         check_no_duplicates(&inherited_vlan_duplicates(&after, is_allowed))
     }
 
-    /// Whether the request shares the pool's own ID, or `resolve` has checked that ID in the pool's new domain.
+    /// Whether the request shares the pool's own VLAN ID, or `resolve` has checked that ID in the pool's new domain.
     fn is_own_id_checked(&self, spec: &PoolSpec) -> bool {
         self.is_shared()
             || matches!(self.stated.field, Stated::Set(VlanChoice::SameAs(_)))
             || spec.own_vlan() != self.before().and_then(PoolSpec::own_vlan)
     }
 
-    /// Whether the request asks to share the pool's ID with the pools of a domain that inherits it. A role that is
-    /// limited to pools cannot ask for that, because the domain may have pools outside its limit.
+    /// Whether the request asks to share the pool's VLAN ID with the pools of a domain that inherits the ID. An access
+    /// role that is limited to pools cannot ask for that, because the domain may have pools outside the role's limit.
     fn is_shared_in(&self, domain: &Name) -> bool {
         let is_asked = match self.stated.field {
             Stated::Set(VlanChoice::SameAs(name)) => pool_find(self.store, self.pool.tenant, name)
@@ -245,7 +248,8 @@ impl<'s> PoolWrite<'s> {
             before.spec.own_vlan() == Some(vlan)
                 && vlan_domain_of(self.store, before) == self.domain_of(self.pool)
         };
-        // The same number in another domain is another VLAN, so the request does not mean to share this one.
+        // If the named pool is in another domain, check that the ID is available in this pool's domain. The same number
+        // in another domain is another VLAN, so the request does not ask to share the ID here.
         if self.domain_of(self.pool_after(id)) != self.domain_of(self.pool)
             && !self.id.is_some_and(has_it_there)
         {
@@ -260,7 +264,7 @@ impl<'s> PoolWrite<'s> {
             let allowed = "a number, or next after you give this pool or its site a vlanDomain (--vlan-domain)";
             invalid_field_rejection("vlan", "is next, but the pool is in no VLAN domain", allowed.into())
         })?;
-        // The backup lacks the IDs that were assigned after it, so `next` is refused while the domain has a closed
+        // The backup lacks the VLAN IDs that were assigned after it, so `next` is refused while the domain has a closed
         // pool.
         if is_recovering(self.store) {
             if self.id.is_none() && self.pool.parent.is_none() {
@@ -298,7 +302,8 @@ impl<'s> PoolWrite<'s> {
         let is_inherited = || effective_vlan(self.lineage(self.pool).skip(1)) == Some(vlan);
         match self.stated.field {
             Stated::Set(VlanChoice::Next | VlanChoice::SameAs(_)) => return Ok(()),
-            // A released client cannot send `sameAs`, so its label or parameter may repeat the inherited ID.
+            // Accept a label or parameter that repeats the inherited VLAN ID, because a client of an earlier release
+            // cannot send `sameAs`.
             Stated::Nothing if self.pool.spec.vlan.domain.is_none() && is_inherited() => {
                 return Ok(());
             }
@@ -384,13 +389,15 @@ impl<'s> PoolWrite<'s> {
         self.is_copy || matches!(self.stated.field, Stated::Set(VlanChoice::Shared(_)))
     }
 
-    /// The other pools that give the domain this VLAN ID, as their own or as heirs.
+    /// Returns the other pools that use this VLAN ID in the domain, because they set it themselves or inherit it from
+    /// outside the domain.
     fn other_holders(&self, vlan: u16) -> impl Iterator<Item = PoolId> {
         let heirs = self.other_heirs().filter(move |heir| heir.vlan == vlan);
         self.other_sources(vlan).chain(heirs.map(|heir| heir.pool))
     }
 
-    /// The heirs of the domain that keep their ID when this pool sets one.
+    /// Returns the pools of the domain that inherit their VLAN ID from outside the domain, and that keep that ID when
+    /// the written pool sets its own.
     fn other_heirs(&self) -> impl Iterator<Item = VlanUser<'s>> {
         let after = self.pools_with_written(self.pool);
         let heirs = self
@@ -408,7 +415,8 @@ impl<'s> PoolWrite<'s> {
         self.domain_of(self.pool)
             .into_iter()
             .flat_map(move |domain| {
-                // The edited pool's descendants are still indexed under its former domain.
+                // Search the edited pool's former domain too, because its descendants are still indexed under that
+                // domain.
                 let former = (self.id).map(|id| vlan_domain_of(self.store, self.store.pool(id)));
                 let domains = former.into_iter().chain([Some(domain)]).collect();
                 let index = &self.store.index().vlans;

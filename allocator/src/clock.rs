@@ -19,30 +19,34 @@ use crate::types::{Position, Stamp};
 
 pub use ipam_types::clock::{Correction, Instant};
 
-/// If wall time is ahead of a stamp by at most this, that is jitter, and it pauses until the stamps catch up.
+/// The largest lead of the state's wall time over an entry's timestamp that counts as jitter. Wall time then pauses
+/// until the timestamps catch up.
 const CLOCK_JITTER_MAX_MS: u64 = 2_000;
-/// If wall time is ahead by at most this, it runs at half speed until the stamps catch up.
+/// The largest lead of the state's wall time over an entry's timestamp at which wall time runs at half speed, so that
+/// the timestamps catch up. With a larger lead, wall time runs at full speed.
 const SLEWABLE_OFFSET_MAX_MS: u64 = 900_000;
-/// A forward step of more than this is remembered, because the clocks may turn out to be wrong.
+/// The threshold above which a forward step of wall time counts as a jump. The clock remembers the time before a jump,
+/// because the nodes' clocks may turn out to be wrong.
 const CLOCK_JUMP_MIN_MS: u64 = 3_600_000;
-/// How long a forward step is remembered, by the log's clock.
+/// How long the clock remembers a forward jump of wall time, measured by the log clock.
 const CLOCK_JUMP_RETENTION_MS: u64 = 7 * 86_400_000;
 
-/// The clock; it is part of the state.
+/// The log clock and the wall time, as the replicated state stores them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Clock {
     now_ms: u64,
     wall_ms: u64,
-    /// The term of the last stamp that advanced the clock.
+    /// The Raft term of the last entry whose timestamp advanced the clock.
     term: u64,
     node: u64,
     mono_ms: u64,
     /// By how much tests have moved `now_ms`.
     advanced_ms: u64,
-    /// How far `wall_ms` is ahead of the last stamp; 0 if that is jitter or unknown.
+    /// How far `wall_ms` is ahead of the last entry's timestamp. 0 if the difference is only jitter, or is unknown.
     #[serde(with = "crate::versioned::v4")]
     ahead_ms: u64,
-    /// The moment before the earliest recent forward step of wall time.
+    /// The clock's reading just before the earliest recent forward jump of wall time. `None` if there was no recent
+    /// jump.
     #[serde(with = "crate::versioned::v4")]
     before_jump: Option<Instant>,
 }
@@ -81,12 +85,12 @@ impl Clock {
         self.before_jump
     }
 
-    /// The time of the log's clock at which the present leadership began.
+    /// The time on the log clock at which the current leader was elected.
     pub(crate) fn leadership_since_ms(&self) -> u64 {
         self.now_ms.saturating_sub(self.mono_ms)
     }
 
-    /// Sets wall time back to that of the last stamp.
+    /// Sets wall time back to the last entry's timestamp, and forgets any forward jump.
     pub(crate) fn reset_wall_time_to_stamp(&mut self) {
         self.wall_ms = self.wall_ms.saturating_sub(self.ahead_ms);
         (self.ahead_ms, self.before_jump) = (0, None);
@@ -98,7 +102,8 @@ impl Clock {
             .saturating_add(then_ms.saturating_sub(self.now_ms))
     }
 
-    /// The same times for a restored cluster, whose leaders start counting from 0.
+    /// Returns the clock for a restored cluster. It keeps the times but forgets the last leader, because the new
+    /// cluster's leaders count from 0.
     pub(crate) fn for_restored_cluster(self) -> Self {
         Self {
             term: 0,
@@ -108,13 +113,14 @@ impl Clock {
         }
     }
 
-    /// Moves the log's clock for a test.
+    /// Moves the log clock forward, for a test.
     pub(crate) fn advance_for_test(&mut self, ms: u64) {
         self.now_ms = self.now_ms.saturating_add(ms);
         self.advanced_ms = self.advanced_ms.saturating_add(ms);
     }
 
-    /// As [`Self::advance`], but wall time keeps running while the stamps are behind it, so that events stay apart.
+    /// Advances the clock like [`Self::advance`], but keeps wall time running while the entries' timestamps are behind
+    /// it, so that later events still get later times.
     pub(crate) fn advance_with_slew(&mut self, at: Position, stamp: &Stamp) {
         let before = Instant {
             wall_ms: self.wall_ms,
@@ -131,7 +137,7 @@ impl Clock {
         if before.wall_ms != 0 && step_ms > CLOCK_JUMP_MIN_MS {
             self.before_jump.get_or_insert(before);
         }
-        // A stamp of an earlier leadership is old, and says nothing about the present.
+        // Compare wall time only with a timestamp of the current leadership. A timestamp of an earlier one is outdated.
         let is_current = (stamp.clock_term, stamp.clock_node) == (at.term, at.node);
         self.ahead_ms = 0;
         if let Some(stamp_ms) = stamp.wall_ms.filter(|_| is_current) {
@@ -145,7 +151,7 @@ impl Clock {
         }
     }
 
-    /// Moves the clock by the stamp of an entry.
+    /// Advances the log clock and wall time according to a log entry's timestamp.
     pub(crate) fn advance(&mut self, at: Position, stamp: &Stamp) {
         self.wall_ms = self.wall_ms.max(stamp.wall_ms.unwrap_or(0));
         let is_of_another = (stamp.clock_term, stamp.clock_node) != (at.term, at.node);

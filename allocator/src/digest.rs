@@ -18,7 +18,7 @@ use crate::versioned::VersionMarker;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RecordHasher {
     buffer: Vec<u8>,
-    /// Fields of later versions.
+    /// A buffer for the encoded fields that were added after the first state version. They are hashed after the record.
     versioned_fields: Vec<u8>,
 }
 
@@ -40,7 +40,7 @@ impl RecordHasher {
     }
 }
 
-/// A sum that records are added to.
+/// A running sum of record hashes, from which the state digest is computed.
 #[derive(Default)]
 pub(crate) struct DigestSum {
     hasher: RecordHasher,
@@ -63,7 +63,7 @@ impl DigestSum {
     }
 }
 
-/// The canonical form.
+/// A serializer that writes a record in the platform-independent encoding that the digest hashes.
 struct CanonicalSerializer<'b> {
     out: &'b mut Vec<u8>,
     versioned_fields: &'b mut Vec<u8>,
@@ -79,7 +79,8 @@ impl CanonicalSerializer<'_> {
         self.put_bytes(length.to_le_bytes());
     }
 
-    /// Appends a field of a later version after the record.
+    /// Encodes a field that was added in state version `since` into `versioned_fields`, with its position in the
+    /// record.
     fn put_versioned_field<T: Serialize + ?Sized>(
         &mut self,
         since: u8,
@@ -100,7 +101,7 @@ impl CanonicalSerializer<'_> {
     }
 }
 
-/// The value has no canonical form.
+/// The error for a value that the digest cannot encode: a float, or a sequence of unknown length.
 #[derive(Debug)]
 struct NoCanonicalFormError;
 

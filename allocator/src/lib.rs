@@ -35,7 +35,7 @@ pub use ipam_types::{
 };
 pub use state::{State, search};
 
-// Names of 0.2.0, which programs that use `ipam-client` may still have.
+// Aliases for the module names of release 0.2.0, which programs that depend on `ipam-client` may still use.
 #[doc(hidden)]
 pub use lifecycle as life;
 #[doc(hidden)]

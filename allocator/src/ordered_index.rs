@@ -35,8 +35,9 @@ impl<'a> IndexKey<'a> {
         }
     }
 
-    /// A key as a string of 16-bit symbols: the bytes of the head, those of the text (marked, so
-    /// that every byte is above the end), the end, the bytes of the tail.
+    /// Returns the symbol at `index` when the key is read as a string of 16-bit symbols. That string has the bytes of
+    /// `head`, the bytes of `text`, a zero terminator, and the bytes of `tail`. Each byte of `text` has a marker bit,
+    /// so that it sorts after the terminator.
     fn symbol_at(&self, index: usize) -> u16 {
         let Some(text) = index.checked_sub(KEY_HEAD_SYMBOL_COUNT) else {
             return big_endian_byte_at(self.head, index);
@@ -52,11 +53,11 @@ impl<'a> IndexKey<'a> {
 
     fn is_bit_set_at(&self, position: u32) -> bool {
         let index = usize::try_from(position >> SYMBOL_BITS_LOG2).unwrap_or(usize::MAX);
-        // The shift uses the low bits of the position: the offset in the symbol.
+        // `wrapping_shl` uses only the low four bits of `position`, which are the bit's offset within the symbol.
         self.symbol_at(index).wrapping_shl(position) & SYMBOL_HIGH_BIT != 0
     }
 
-    /// The first bit in which the two differ.
+    /// Returns the position of the first bit in which the two keys differ, or `None` if they are equal.
     fn first_differing_bit(&self, other: &Self) -> Option<u32> {
         if self == other {
             return None;
@@ -65,7 +66,7 @@ impl<'a> IndexKey<'a> {
             let both = self.text.iter().zip(other.text);
             let same = both.take_while(|(one, other)| one == other).count();
             let ends = same == self.text.len() && same == other.text.len();
-            // Equal texts: the tails differ, at the first byte that does.
+            // If the texts are equal, the tails differ. Skip the terminator and the tails' common bytes.
             let tail = if ends {
                 common_leading_bytes(self.tail, other.tail).saturating_add(1)
             } else {
@@ -83,7 +84,7 @@ impl<'a> IndexKey<'a> {
     }
 }
 
-/// Symbols of the head.
+/// The number of symbols that a key's `head` takes, one for each byte.
 const KEY_HEAD_SYMBOL_COUNT: usize = 8;
 const TEXT_BYTE_MARKER_BIT: u16 = 0x100;
 const SYMBOL_BITS_LOG2: u32 = 4;
@@ -102,7 +103,7 @@ fn common_leading_bytes(one: u64, other: u64) -> usize {
     usize::try_from((one ^ other).leading_zeros() >> 3_u32).unwrap_or(usize::MAX)
 }
 
-/// A branch: keys below `low` have a zero at `position`, those below `high` a one.
+/// An inner node of the tree. The keys under `low` have a 0 bit at `position`, and the keys under `high` have a 1 bit.
 #[derive(Debug, Clone, Copy)]
 struct CritBitBranch {
     position: u32,
@@ -120,7 +121,7 @@ impl CritBitBranch {
     }
 }
 
-/// Leads to a branch, or to a record (highest bit set).
+/// A link in the tree: the index of a branch or, if the highest bit is set, the id of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct BranchOrLeaf(u32);
 
@@ -137,7 +138,8 @@ impl BranchOrLeaf {
     }
 }
 
-/// The index. Each method takes `key_of`, which returns the key of an indexed record.
+/// A crit-bit tree of record ids, ordered by the records' keys. It stores no keys, so methods that compare keys take
+/// `key_of`, which returns the key of an indexed record.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OrderedIndex {
     branches: Arena<CritBitBranch>,
@@ -145,7 +147,8 @@ pub(crate) struct OrderedIndex {
 }
 
 impl OrderedIndex {
-    /// The record that a search for the key ends at: the only one that may have it.
+    /// Follows the bits of `key` down to a leaf, and returns that record's id. No other record can have the key, but
+    /// the caller must still compare the keys.
     fn candidate_record(&self, key: &IndexKey<'_>) -> Option<u32> {
         let mut link = self.root?;
         loop {
@@ -157,7 +160,7 @@ impl OrderedIndex {
         }
     }
 
-    /// The record with that key.
+    /// Returns the id of the record whose key is `key`, if there is one.
     pub(crate) fn get<'a>(
         &self,
         key: IndexKey<'_>,
@@ -194,8 +197,8 @@ impl OrderedIndex {
         true
     }
 
-    /// Finds where to insert a branch for `position`: the last earlier branch on the path of `key`, the side taken, and
-    /// the link there.
+    /// Finds where to insert a branch that tests the bit `position`. Returns the parent branch and the side that `key`
+    /// takes there (`None` at the root), and the link that the new branch replaces.
     fn find_insertion_point(
         &self,
         key: &IndexKey<'_>,
@@ -249,7 +252,7 @@ impl OrderedIndex {
         true
     }
 
-    /// The records after a key, in order of their keys. The first costs O(bits), each next one too.
+    /// Iterates over the records whose keys are greater than `key`, in key order. Each step costs O(bits of the key).
     pub(crate) fn iter_after<'a>(
         &self,
         key: IndexKey<'_>,
@@ -272,19 +275,20 @@ impl OrderedIndex {
             }
             link = branch.child(high);
         }
-        // The remaining subtree shares the key's prefix up to where they differ, and lies wholly on one side of it.
+        // The remaining subtree lies wholly before or wholly after `key`. Include it if `key` has a 0 at the first
+        // differing bit, which puts the subtree after `key`.
         if parts_at.is_some_and(|position| !key.is_bit_set_at(position)) {
             stack.push(link);
         }
         RecordsAfterKey { index: self, stack }
     }
 
-    /// Nothing is indexed.
+    /// Whether the index has no records.
     pub(crate) fn is_empty(&self) -> bool {
         self.root.is_none()
     }
 
-    /// How many branches there are: one less than records.
+    /// The number of branches, which is one less than the number of records.
     #[cfg(test)]
     pub(crate) fn branch_count(&self) -> usize {
         self.branches.len()

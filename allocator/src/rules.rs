@@ -34,10 +34,10 @@ macro_rules! rules {
         }
 
         impl VersionedRule {
-            /// All of them.
+            /// All versioned rules, in order of declaration.
             pub const ALL: &[Self] = &[$(Self::$rule),+];
 
-            /// The version that introduced it.
+            /// The state version that introduced the rule.
             pub const fn since_version(self) -> u32 {
                 match self {
                     $(Self::$rule => $version,)+
@@ -49,7 +49,7 @@ macro_rules! rules {
 
 rules! {
     /// A retried claim is compared with the existing one only in the fields that the request sets. Before, all fields
-    /// were compared with the original request, so omitting one was a difference too.
+    /// were compared with the original request, so omitting a field also counted as a difference.
     RetryIgnoresOmittedFields => 2,
     /// Editing a pool does not move its gateways, and former gateway, network and broadcast addresses become
     /// exclusions. Before, gateways were recomputed and the former ones were freed.
@@ -60,15 +60,17 @@ rules! {
     /// The role `node` may set only the fields in `state::access::node_role`, and may name a pool that is shared with its tenant.
     /// Before, it could set any field, `sharedWith` included, and reached shared pools only by selector.
     NodeRoleFieldAllowlist => 4,
-    /// A recovery token is accepted once. Before, a second copy of its file revived it after its revocation.
+    /// A recovery token is accepted only once. Before, a second copy of the token's file made a revoked token valid
+    /// again.
     RecoveryTokenOnce => 4,
-    /// Wall time that ran ahead is set back, and the history is redated. Before, it stood still until the clocks caught up,
-    /// and a wrong date purged tokens that had not expired.
+    /// Wall time that ran ahead is set back, and the history's timestamps are corrected. Before, wall time stood still
+    /// until the nodes' clocks caught up, and a wrong date purged tokens that had not expired.
     WallTimeIsCorrected => 4,
-    /// The byte limit of the history counts its actual memory. Before, it counted a little more than half of that.
+    /// The history's byte limit applies to the memory that the history really uses. Before, only a little more than
+    /// half of that memory was counted.
     HistoryCountsMemory => 4,
-    /// A repeated pool request may state the block or the gateway that the pool got. Before, it had to state the prefix length
-    /// or the gateway rule, so a pool's own export was a conflict.
+    /// A repeated pool request may state the block or the gateway that the pool got. Before, the request had to repeat
+    /// the prefix length or the gateway rule, so applying a pool's own export caused a conflict.
     RetryAcceptsResolvedFields => 4,
     /// A gateway is reserved in whichever pool contains it (invariant 22). Before, only its own pool reserved it, and some
     /// commands were refused for that reason.
@@ -80,41 +82,49 @@ rules! {
     /// A request for an exact block may name another tenant's pool if a shared alias of that pool has the block. A repeated
     /// `nodeBlock` claim is matched by the alias that has its own block.
     AliasResolvedByBlock => 5,
-    /// A pool and a claim record how they began, so that their Kubernetes UIDs outlast changes of the plan and handovers.
+    /// A pool records its first name and creation time, and a claim its first allocation, so that their Kubernetes UIDs
+    /// survive changes of the address plan and handovers.
     OriginsKeepUidsStable => 5,
-    /// The recovered pool of a CNI network starts closed, and hosts report conflicts, also if the cluster was never restored.
+    /// The recovered pool of a CNI network starts closed, and hosts report conflicts, even if the cluster was never
+    /// restored.
     PodsRecoverWithoutRestore => 5,
-    /// An inserted pool takes in its parent's claims, a child pool can be merged into its parent, and a block that a claim has
-    /// moved from returns to nobody. Before, claims blocked an insertion, and only siblings were merged.
+    /// An inserted pool takes over the claims of its parent that lie in it, a child pool can be merged into its parent,
+    /// and no claim gets back a block that a claim has moved from. Before, claims blocked an insertion, and only
+    /// siblings could be merged.
     ClaimsMoveBetweenPools => 5,
     /// Managers, moved blocks, taken-in hosts and former addresses are typed fields. Before, they were read from labels,
     /// annotations, names and reasons, which any edit could change.
     MarksAreTyped => 6,
     /// The next hops of a pool's routes are reserved like its gateways. Before, a host could get one.
     NextHopsAreGateways => 6,
-    /// A derived or moved gateway lands on no ordinary holder of the space, and no import takes another tenant's gateway. Before,
-    /// only the holders of the gateway's own pool were checked.
+    /// A derived or moved gateway may not be an address that an ordinary holder in the space has, and an import may not
+    /// take another tenant's gateway. Before, only the holders in the gateway's own pool were checked.
     GatewaysAvoidHolders => 6,
     /// An edit leaves a CIDR's subnet and gateway alone unless it changes their settings. Before, any edit, even of an annotation,
     /// could give a CIDR the gateway of another one in its subnet.
     EditKeepsUnchangedCidrs => 6,
-    /// A claim gets back the block of its own name before the other blocks of its owner. Before, it got the owner's latest.
+    /// A claim gets back the released block that had the same claim name, in preference to its owner's other released
+    /// blocks. Before, it got the block that the owner had released last.
     OwnBlockReturnsFirst => 6,
-    /// A tenant can reclaim a block that only the move of its claim keeps in a shared pool. Before, only the pool's tenant could.
+    /// A tenant can reclaim a block in another tenant's shared pool, if the block is kept only because the tenant's
+    /// claim moved away from it. Before, only the pool's tenant could.
     GuestsReclaimMovedBlocks => 6,
     /// During a recovery, every new root pool starts closed. Before, only a recovered pool and that of a CNI network did.
     NewRootsStartClosed => 6,
     /// The history keeps the records that a change replaces. Before, it had only the latest values of claims and pools.
     ReplacedValuesAreKept => 6,
-    /// A merged pool has an exclusion once. Before, each merge of an inserted pool doubled the former gateways that both had.
+    /// Merging pools joins their equal exclusions into one. Before, each merge of an inserted pool duplicated the
+    /// former gateways that both pools had.
     MergeJoinsEqualExclusions => 6,
     /// A pool records when its allocations last changed. Before, it recorded only the revision.
     PoolContentIsDated => 6,
-    /// The view of a pool has its fullness, which older nodes could not decode in a result.
+    /// The view of a pool includes its fullness. This needs a version, because older nodes could not decode a result
+    /// with that field.
     PoolsReportFullness => 6,
     /// The role `node` may edit the labels and annotations of its own claims. Before, it could edit no claim.
     NodeRoleEditsMetadata => 7,
-    /// A host's report reserves the network and broadcast addresses of its pods' subnets. Before, only `ipam-kube controller` did.
+    /// A host's recovery report reserves the network and broadcast addresses of its pods' subnets. Before, only
+    /// `ipam-kube controller` reserved them.
     ReportedSubnetsKeepTheirEnds => 7,
     /// Views have the effective VLAN, and pools of different VLANs are not merged. Before, a VLAN was a label like any other.
     PoolsHaveVlans => 7,
@@ -122,27 +132,31 @@ rules! {
     NameServersAreSkipped => 7,
     /// A widened subnet with a gateway excludes its former network and broadcast addresses. Before, that needed `usableOnly`.
     WidenedSubnetsKeepTheirEnds => 7,
-    /// The rejection of a claim that finds no free block names a DHCP range that is in the way.
+    /// When a claim finds no free block and a DHCP range is in the way, the rejection names that range.
     ExhaustionNamesDhcpRange => 7,
-    /// A taken-in block returns to its holder even if its pool has the requested name as an alias of other addresses.
+    /// A released block that an inserted pool took over returns to its holder, even if the pool name in the request is
+    /// also that pool's alias for other addresses.
     TakenInBlocksReturnOutsideAliases => 7,
-    /// A pool reserves the ends of any changed subnet that is in use (see `pools::former_ends`). Before, it did so only for a
-    /// widened subnet whose hosts were in the pool itself, and only if the end was free.
+    /// When a subnet that is in use changes, the pool reserves its former network and broadcast addresses (see
+    /// `pools::former_ends`). Before, it did so only for a widened subnet whose hosts were in the pool itself, and only
+    /// if the address was free.
     ChangedSubnetsKeepTheirEnds => 8,
-    /// A VLAN ID that a domain inherits from a pool outside it counts as taken. Before, only the pools' own IDs did.
+    /// A VLAN ID counts as taken in a VLAN domain if a pool in the domain inherits it from a pool outside. Before, only
+    /// the pools' own IDs counted.
     InheritedVlansAreTaken => 8,
-    /// A merged pool adopts a sibling's parameter `vlan`. Before, its hosts lost a VLAN that was in no domain and no field.
+    /// A merged pool adopts the network parameter `vlan` of a sibling that is merged into it. Before, the sibling's
+    /// hosts lost their VLAN if it was set only by that parameter, without a VLAN domain or the field `vlan`.
     MergeAdoptsEveryVlan => 8,
 }
 
 impl VersionedRule {
-    /// Whether it applies in a state version.
+    /// Whether the rule applies in the state version `version`.
     pub(crate) fn is_active_in(self, version: u32) -> bool {
         (version >= self.since_version()) != planted_bugs::is_rule_switched(self.index(), version)
     }
 
-    /// Plants a bug in the whole process: the rule takes its other branch in this state version, until
-    /// [`planted_bugs::choose`] is called.
+    /// Plants a bug for testing, in the whole process: in state version `version`, the rule is off if it should be on,
+    /// and the reverse. This lasts until [`planted_bugs::choose`] is called.
     pub fn plant_switch(self, version: u32) {
         planted_bugs::switch_rule(self.index(), version);
     }

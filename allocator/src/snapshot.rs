@@ -28,15 +28,17 @@ pub use crate::cow_pages::LOADED;
 /// Identifies a page by its table and its index in that table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PageKey {
-    /// The table.
+    /// The id of the table that the page belongs to.
     pub table: u8,
-    /// The index.
+    /// The page's number within its table.
     pub index: u64,
 }
 
-/// One page: some records of one table. Immutable, and cheap to clone. Any serde codec can encode it.
-/// Most are a few KiB; one that holds unusually large records (pools with thousands of exclusions,
-/// claims with 64 long labels) can be larger than 64 KiB, which a store has to divide.
+/// A page of a snapshot, with some records of one table. It is immutable and cheap to clone, and any serde codec can
+/// encode it.
+///
+/// Most pages take a few KiB. A page of unusually large records (pools with thousands of exclusions, claims with 64
+/// long labels) can exceed 64 KiB, and the storage layer must then split it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Page(pub(crate) Body);
 
@@ -85,7 +87,7 @@ impl HashedPages {
     /// Hashes a page's records, and adds the page.
     pub fn push(&mut self, key: PageKey, page: Page) {
         match &page.0 {
-            // The digest of the metadata is added when the state is complete.
+            // Skip the metadata. Its hash is added when all pages have been loaded.
             Body::Meta(_) => {}
             Body::Tenants(leaf) => self.hash_leaf(key, leaf),
             Body::Pools(leaf) => self.hash_leaf(key, leaf),
@@ -130,11 +132,11 @@ pub(crate) enum Body {
     Ended(Arc<EndedAllocationLeaf>),
     Scopes(Arc<ScopeLeaf>),
     Suspects(Arc<SuspectLeaf>),
-    /// Since version 3.
+    /// A page of tokens and bindings. Exists since state version 3.
     Credentials(Arc<CredentialLeaf>),
-    /// Since version 4.
+    /// A page of classes. Exists since state version 4.
     Classes(Arc<ClassLeafPage>),
-    /// Since version 6.
+    /// A page of the old records that changes have replaced. Exists since state version 6.
     Replaced(Arc<LeafPage<Replaced, { size::REPLACED_PER_PAGE }>>),
 }
 
@@ -195,11 +197,11 @@ impl<'de, T: Deserialize<'de>, const N: usize> Deserialize<'de> for LeafPage<T, 
 /// The change to a page between two snapshots.
 #[derive(Debug, Clone)]
 pub enum PageChange {
-    /// It is new, or has changed.
+    /// The page is new, or has changed.
     Put(PageKey, Page),
-    /// It was removed, or never existed.
+    /// The page was removed, or never existed.
     Removed(PageKey),
-    /// Every page of the same table with a smaller index is gone.
+    /// All pages of this key's table with a smaller index were removed.
     RemovedBefore(PageKey),
 }
 
@@ -273,8 +275,8 @@ impl Snapshot {
         })
     }
 
-    /// The changes since the snapshot of that epoch, in key order; with 0, all pages. A store that loaded the state
-    /// from its own pages passes [`LOADED`].
+    /// Lists the page changes since the snapshot of `epoch`, in key order. With epoch 0, it lists all pages. A storage
+    /// layer that loaded the state from its own pages passes [`LOADED`].
     pub fn pages_since(&self, epoch: u64) -> impl Iterator<Item = PageChange> + '_ {
         let meta_key = PageKey {
             table: table::META_TABLE_ID,
@@ -389,7 +391,7 @@ pub enum LoadError {
     MetaMissing,
     /// A page is duplicated, or does not match its key.
     PageMisplaced(PageKey),
-    /// The records are not the ones that were written.
+    /// The digest of the loaded records differs from the digest that was stored with them.
     DigestMismatch {
         /// The digest that was written.
         written: u128,
@@ -422,6 +424,6 @@ impl fmt::Display for LoadError {
 
 impl core::error::Error for LoadError {}
 
-// Names of 0.2.0, which programs that use `ipam-client` may still have.
+// An alias for the name in release 0.2.0, which programs that depend on `ipam-client` may still use.
 #[doc(hidden)]
 pub use Snapshot as Cut;

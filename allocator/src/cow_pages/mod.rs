@@ -29,7 +29,7 @@ const LEAVES_PER_BRANCH: usize = 64;
 /// A persistent array of records, with gaps.
 #[derive(Debug)]
 pub(crate) struct CowPages<T, const N: usize> {
-    /// Branches by number from `base` on.
+    /// The branches in order, starting with branch number `base`.
     root: Vec<Option<Arc<PageBranch<T, N>>>>,
     base: u64,
 }
@@ -73,7 +73,7 @@ impl<T, const N: usize> Default for CowPages<T, N> {
 }
 
 impl<T, const N: usize> LeafPage<T, N> {
-    /// Epoch of the last change.
+    /// The epoch in which the page was last written.
     pub(crate) fn epoch(&self) -> u64 {
         self.epoch
     }
@@ -158,8 +158,8 @@ impl<T: Clone, const N: usize> CowPages<T, N> {
         usize::try_from(branch.checked_sub(self.base)?).ok()
     }
 
-    /// The slot at an index, in an unshared leaf stamped with `epoch`. Slots before the first retained branch cannot be
-    /// used again.
+    /// Returns the slot at an index for writing. First copies the slot's leaf if a snapshot shares it, and stamps the
+    /// leaf with `epoch`. Panics if the slot's branch has been trimmed.
     fn slot_mut(&mut self, index: u64, epoch: u64) -> &mut Option<T> {
         let (branch, leaf, record) = split_record_index::<N>(index);
         if self.root.is_empty() {
@@ -262,7 +262,7 @@ impl<T: Clone, const N: usize> CowPages<T, N> {
 const BRANCHES_MAX: usize = 1 << 20;
 
 impl<T, const N: usize> CowPages<T, N> {
-    /// The pages in order, those that have become empty too.
+    /// Iterates over the pages with their numbers, in order, including pages that have become empty.
     pub(crate) fn leaves(&self) -> impl Iterator<Item = (u64, &Arc<LeafPage<T, N>>)> {
         (self.base..)
             .zip(self.root.iter())

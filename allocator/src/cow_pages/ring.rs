@@ -3,7 +3,7 @@
 use super::{CowPages, LeafPage};
 use alloc::sync::Arc;
 
-/// Records from `first` (inclusive) to `end` (exclusive), without gaps.
+/// A queue of records with consecutive sequence numbers, from `first` (inclusive) to `end` (exclusive).
 #[derive(Debug)]
 pub(crate) struct PagedQueue<T, const N: usize> {
     paged: CowPages<T, N>,
@@ -26,7 +26,7 @@ impl<T: Clone, const N: usize> PagedQueue<T, N> {
         self.paged.get(number)
     }
 
-    /// Number of the oldest record; that of the next one where there is none.
+    /// The sequence number of the oldest record. If the queue is empty, the number that the next record gets.
     pub(crate) fn first_sequence_number(&self) -> u64 {
         self.first
     }
@@ -47,7 +47,7 @@ impl<T: Clone, const N: usize> PagedQueue<T, N> {
         number
     }
 
-    /// Overwrites an existing record, and returns it.
+    /// Overwrites an existing record, and returns the old record.
     pub(crate) fn replace(&mut self, number: u64, record: T, epoch: u64) -> T {
         let existing = self.paged.set(number, record, epoch);
         existing.expect("the replaced record exists")
@@ -99,7 +99,7 @@ impl<T: Clone, const N: usize> PagedQueue<T, N> {
         self.paged.clone()
     }
 
-    /// Adds a loaded page; `None` if it does not belong here.
+    /// Adds a page that was loaded from disk. Returns `None` if the page already exists or its number is out of range.
     pub(crate) fn insert_loaded_leaf(
         &mut self,
         page: u64,
@@ -108,8 +108,8 @@ impl<T: Clone, const N: usize> PagedQueue<T, N> {
         self.paged.insert_loaded_leaf(page, leaf)
     }
 
-    /// Sets the bounds after all pages were added; `None` where the records have gaps or leave the
-    /// bounds.
+    /// Sets the queue's bounds after all pages were loaded. Returns `None` unless the records fill `first..end`
+    /// exactly.
     pub(crate) fn set_bounds(&mut self, first: u64, end: u64) -> Option<()> {
         let mut next = first;
         for (number, _) in self.paged.iter() {

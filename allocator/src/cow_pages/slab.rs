@@ -5,7 +5,7 @@ use super::{CowPages, LeafPage};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// Records by id.
+/// A table of records, addressed by id, that reuses the ids of removed records.
 #[derive(Debug)]
 pub(crate) struct Slab<T, const N: usize> {
     paged: CowPages<T, N>,
@@ -22,7 +22,7 @@ impl<T, const N: usize> Default for Slab<T, N> {
 }
 
 impl<T: Clone, const N: usize> Slab<T, N> {
-    /// The record with that id.
+    /// Returns the record with the given id, or `None` if the id is vacant.
     #[inline]
     pub(crate) fn get(&self, id: u32) -> Option<&T> {
         self.paged.get(u64::from(id))
@@ -33,7 +33,7 @@ impl<T: Clone, const N: usize> Slab<T, N> {
         self.vacancy.lowest_vacant()
     }
 
-    /// The ids that the next records get.
+    /// Returns the ids that the next `count` records will get, without reserving them.
     pub(crate) fn next_ids(&mut self, count: usize) -> Vec<u32> {
         let mut ids = Vec::with_capacity(count);
         for _ in 0..count {
@@ -60,14 +60,14 @@ impl<T: Clone, const N: usize> Slab<T, N> {
         existing.expect("the replaced record exists")
     }
 
-    /// Takes a record out.
+    /// Removes the record with the given id, which must exist, and returns it.
     pub(crate) fn remove(&mut self, id: u32, epoch: u64) -> T {
         let existing = self.paged.remove(u64::from(id), epoch);
         self.vacancy.mark_vacant(id);
         existing.expect("the removed record exists")
     }
 
-    /// Puts a record at an id or vacates it, and returns what was there.
+    /// Stores `record` at `id`, or vacates the id if `record` is `None`. Returns the previous record.
     pub(crate) fn set_or_vacate(&mut self, id: u32, record: Option<T>, epoch: u64) -> Option<T> {
         match (self.get(id).is_some(), record) {
             (true, Some(record)) => Some(self.replace(id, record, epoch)),
@@ -97,7 +97,7 @@ impl<T: Clone, const N: usize> Slab<T, N> {
         self.paged.clone()
     }
 
-    /// Adds a loaded page; `None` if it does not belong here.
+    /// Adds a page that was loaded from disk. Returns `None` if the page already exists or its number is out of range.
     pub(crate) fn insert_loaded_leaf(
         &mut self,
         page: u64,
@@ -116,5 +116,5 @@ impl<T: Clone, const N: usize> Slab<T, N> {
     }
 }
 
-/// The exclusive upper bound of ids. Indexes use the next bit as a tag.
+/// The exclusive upper bound of record ids. It leaves the top bit of a `u32` free, which indexes use as a tag.
 const RECORD_IDS_MAX: u64 = 1 << 31;

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-/// Each level has a fan-out of 64, and 64^6 exceeds the number of ids.
+/// The number of levels of the bitmap. Each level has a fan-out of 64, and 64^6 exceeds the number of ids.
 const BITMAP_LEVELS: usize = 6;
 
 /// A bitmap of occupied slots. On each higher level, a bit means that a whole word below is full.
@@ -16,7 +16,7 @@ impl OccupancyBitmap {
     pub(crate) fn lowest_vacant(&self) -> u32 {
         let mut slot = 0_usize;
         for level in self.levels.iter().rev() {
-            // Slots beyond the end of a level are vacant.
+            // A missing word reads as 0, because slots beyond the end of a level are vacant.
             let word = level.get(slot).copied().unwrap_or(0);
             let bit = usize::try_from(word.trailing_ones()).unwrap_or(0);
             slot = slot.wrapping_shl(6) | bit;

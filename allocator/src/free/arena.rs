@@ -10,10 +10,10 @@ const NODES_PER_CHUNK: usize = 1_024;
 const CHUNK_SHIFT: u32 = 10;
 const CHUNK_MASK: u32 = 1_023;
 
-/// The limit on indexes, which leaves two tag bits and one null value for links.
+/// The exclusive upper bound of node indexes. It leaves two tag bits and one null value free in a 32-bit link.
 const ARENA_INDEX_MAX: u32 = (1 << 30) - 1;
 
-/// Nodes by index. Indexes stay below 2^30, and freed ones are reused in LIFO order.
+/// A store of nodes, addressed by index. Indexes stay below 2^30, and freed indexes are reused in LIFO order.
 #[derive(Debug, Clone)]
 pub(crate) struct Arena<T> {
     chunks: Vec<Box<[T; NODES_PER_CHUNK]>>,

@@ -6,13 +6,14 @@ use alloc::vec::Vec;
 
 use super::slots::SubBlockSet;
 
-/// Values per chunk, a multiple of the longest array. Growth never moves existing values.
+/// The number of values in a chunk of the pool, a multiple of the longest array. The pool grows by whole chunks, so
+/// growth never moves existing values.
 const VALUES_PER_CHUNK: usize = 4_096;
 const CHUNK_SHIFT: u32 = 12;
 const CHUNK_MASK: u32 = 4_095;
 
-/// The longest array has a value for every sub-block, so changes in a nearly full node move nothing. Shorter arrays store only
-/// the used sub-blocks' values, in order.
+/// The capacity of the longest array. Such an array has a fixed position for every sub-block, so a change in a nearly
+/// full trie node moves no values. Shorter arrays store only the used sub-blocks' values, in order.
 const ARRAY_CAPACITY_MAX: u32 = 64;
 const ARRAY_CAPACITY_LOG2_MAX: usize = 6;
 
@@ -77,7 +78,7 @@ impl<T> Default for ArrayPool<T> {
 }
 
 impl<T: Copy + Default> ArrayPool<T> {
-    /// The value of a sub-block that has one.
+    /// Returns the value that the array `run` stores for `sub_block`, which must be a member of `sub_blocks`.
     #[inline]
     pub(super) fn value_at(&self, run: PooledArray, sub_blocks: SubBlockSet, sub_block: u8) -> T {
         let (chunk, at) = chunk_and_offset(run.value_index(sub_blocks, sub_block));
@@ -133,7 +134,8 @@ impl<T: Copy + Default> ArrayPool<T> {
             all.copy_within(at.saturating_add(1).., at);
         }
         let after = sub_blocks.without(sub_block);
-        // Shrinking at half the length would move all values whenever one sub-block is added and removed.
+        // Shrink the array only when it is a quarter full. If it shrank when half full, adding and removing one
+        // sub-block would move all values each time.
         let few = run.capacity() >> 2;
         if after.count() <= few {
             return self.resize(run, after, run.capacity() >> 1);
@@ -151,7 +153,8 @@ impl<T: Copy + Default> ArrayPool<T> {
         (all.expect("a node's run exists"), to_usize(before.count()))
     }
 
-    /// Moves the values of sub-blocks to an array of another length.
+    /// Moves the values from the array `run` to a new array of capacity `length`, frees `run`, and returns the new
+    /// array.
     #[cold]
     fn resize(&mut self, run: PooledArray, sub_blocks: SubBlockSet, length: u32) -> PooledArray {
         let new = match length {

@@ -1,4 +1,5 @@
-//! The layout of a CIDR as cells of one prefix length: free, allocated or mixed.
+//! Describes a CIDR as a sequence of cells, which are blocks of one prefix length. Each cell is free, allocated or
+//! mixed.
 
 use core::ops::ControlFlow;
 
@@ -7,18 +8,20 @@ use super::nodes::Nodes;
 use super::trie::Trie;
 use super::width::{Block, Width};
 
-/// A piece of the layout. Pieces come by address, without gaps.
+/// One piece of a CIDR's layout in cells (blocks of one prefix length). Pieces are visited in address order, without
+/// gaps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Piece<A> {
-    /// A maximal free block that is at least a cell.
+    /// A maximal free block that is at least as large as a cell.
     Free(Block<A>),
-    /// An allocated block that is at least a cell.
+    /// An allocated block that is at least as large as a cell, and its allocation id.
     Held(Block<A>, u32),
-    /// A cell with smaller allocations, and the length of its largest free block.
+    /// A cell that contains smaller allocations, and the prefix length of its largest free block (`None` if it is
+    /// full).
     Mixed(Block<A>, Option<u8>),
 }
 
-/// The query: the prefix length of a cell, and the first address.
+/// The parameters of a layout query: the prefix length of a cell, and the address at which to start.
 #[derive(Debug, Clone, Copy)]
 struct CellQuery<A> {
     length: u8,
@@ -68,7 +71,8 @@ impl<A: Width> CellQuery<A> {
         visit(Piece::Mixed(cell, largest))
     }
 
-    /// Visits a block that contains a node. Each recursion descends one node and stops at a cell.
+    /// Visits the pieces of `block`, which contains the trie node `number`. The recursion descends one trie node per
+    /// call, and stops at the size of a cell.
     fn visit_subtree(
         self,
         nodes: &Nodes<A>,
@@ -81,7 +85,7 @@ impl<A: Width> CellQuery<A> {
         }
         let node = nodes.node(number);
         let slot = node.covered_block();
-        // A block that is no larger than a cell is one piece.
+        // Follow the path to the node only down to the size of a cell, because a cell is reported as one piece.
         let end = slot.length.min(self.length.max(block.length));
         let siblings = sibling_lengths_between::<A>(block.length, end);
         for free in left_sibling_blocks(slot.address, siblings) {
@@ -99,7 +103,8 @@ impl<A: Width> CellQuery<A> {
         ControlFlow::Continue(())
     }
 
-    /// Visits a part of a node's slot. Each recursion descends one bit, at most six times.
+    /// Visits the pieces of `part`, a block within the range that `node` covers. Each recursive call halves `part`, at
+    /// most six times per trie node.
     fn visit_inside_node(
         self,
         nodes: &Nodes<A>,

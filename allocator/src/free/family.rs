@@ -12,7 +12,7 @@ use super::trie::{Refused, Trie};
 use super::used::StepBudget;
 use super::width::{Block, Width};
 
-/// The nodes of all tries of both families.
+/// Storage for the nodes of all free-space tries, IPv4 and IPv6.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TrieNodeStore {
     v4: Nodes<u32>,
@@ -47,14 +47,14 @@ impl AddressSpan {
     };
 }
 
-/// The addresses of one family.
+/// The integer type that represents the addresses of one family: `u32` for IPv4, `u128` for IPv6.
 trait FamilyAddress: Width {
     fn nodes(all: &TrieNodeStore) -> &Nodes<Self>;
     fn nodes_mut(all: &mut TrieNodeStore) -> &mut Nodes<Self>;
-    /// `None` for a block of the other family.
+    /// Converts a prefix to a trie block. Returns `None` if the prefix is of the other address family.
     fn block_from_prefix(prefix: Prefix) -> Option<Block<Self>>;
     fn prefix_from_block(block: Block<Self>) -> Prefix;
-    /// `None` for a number that no address of the family has.
+    /// Converts a number to an address. Returns `None` if the number is too large for this address family.
     fn try_from_u128(number: u128) -> Option<Self>;
 }
 
@@ -110,7 +110,8 @@ fn span_bounds<A: FamilyAddress>(_: &Trie<A>, span: AddressSpan) -> Option<(A, A
     Some((A::try_from_u128(span.first)?, last))
 }
 
-/// Where to start in a trie for an address, with families in order; `None` if the address is after all of it.
+/// Converts `from` to the address at which a visit of the trie starts. IPv4 sorts before IPv6, so an IPv6 trie starts
+/// at 0 for an IPv4 address, and an IPv4 trie gives `None` for an IPv6 address.
 fn trie_start_address<A: FamilyAddress>(trie: &Trie<A>, from: Option<Address>) -> Option<A> {
     let Some(from) = from.map(Prefix::single) else {
         return Some(A::ZERO);
@@ -167,7 +168,8 @@ impl CidrTrie {
         })
     }
 
-    /// The lowest free block of a length in a span, within a maximal free block of a wanted size.
+    /// Finds the lowest free block of prefix length `length` within `span`. It splits only the maximal free blocks that
+    /// `wanted` allows.
     pub(crate) fn find_free_block(
         &self,
         nodes: &TrieNodeStore,
@@ -182,7 +184,8 @@ impl CidrTrie {
         })
     }
 
-    /// The length of the smallest maximal free block that has a block of this length in the span.
+    /// Returns the prefix length of the smallest maximal free block from which a block of `length` can be taken within
+    /// `span`.
     pub(crate) fn best_fit_length(
         &self,
         nodes: &TrieNodeStore,
@@ -215,8 +218,8 @@ impl CidrTrie {
         })
     }
 
-    /// Visits the allocations that start at or after `first`, by address. An address of the other family sorts before
-    /// or after all of them.
+    /// Visits the allocations that start at or after `first`, in address order. `first` may be of the other family:
+    /// IPv4 sorts before IPv6.
     pub(crate) fn visit_allocations_from(
         &self,
         nodes: &TrieNodeStore,
@@ -249,7 +252,7 @@ impl CidrTrie {
         })
     }
 
-    /// Visits the maximal free blocks that are wanted, by address.
+    /// Visits the maximal free blocks whose prefix length `wanted` allows, in address order.
     pub(crate) fn visit_free_blocks(
         &self,
         nodes: &TrieNodeStore,
@@ -261,7 +264,8 @@ impl CidrTrie {
         })
     }
 
-    /// Visits the layout in cells of a length, by address, from the piece on that contains `from`.
+    /// Visits the CIDR's layout in cells of prefix length `length`, in address order, starting with the piece that
+    /// contains `from`.
     pub(crate) fn visit_cells(
         &self,
         nodes: &TrieNodeStore,
@@ -281,7 +285,7 @@ impl CidrTrie {
         })
     }
 
-    /// See [`Trie::used_address_count`].
+    /// Counts the allocated addresses in `prefix`; see [`Trie::used_address_count`].
     pub(crate) fn used_address_count(
         &self,
         nodes: &TrieNodeStore,
@@ -308,7 +312,7 @@ impl CidrTrie {
         either!(&self.trie, trie => trie.largest())
     }
 
-    /// See [`Trie::verify`].
+    /// Checks the trie's invariants; see [`Trie::verify`].
     pub(crate) fn verify(&self, nodes: &TrieNodeStore) -> Result<(), u8> {
         either!(&self.trie, trie => trie.verify(FamilyAddress::nodes(nodes)))
     }

@@ -10,14 +10,14 @@ use super::width::{Block, Width};
 /// Which maximal free blocks may be split.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
-    /// Those of this length and all larger ones.
+    /// Free blocks of this prefix length or a shorter one, that is, of this size or larger.
     UpTo(u8),
-    /// Those of exactly this length.
+    /// Only free blocks of exactly this prefix length.
     Exactly(u8),
 }
 
 impl Wanted {
-    /// As a set of lengths. Length 0 has no bit; see [`Self::allows_length`].
+    /// Returns the allowed prefix lengths as a bit mask. Length 0 has no bit; see [`Self::allows_length`].
     pub(super) fn length_mask<A: Width>(self) -> A {
         match self {
             Self::UpTo(length) => A::netmask(length),
@@ -37,16 +37,16 @@ impl Wanted {
 struct FreeBlockSearch<A> {
     /// The requested prefix length.
     length: u8,
-    /// The lengths of the maximal free blocks that may be split for it.
+    /// A bit mask with the prefix lengths of the maximal free blocks that may be split to get the requested block.
     lengths: A,
-    /// First address of the range in which it must lie.
+    /// The first address of the range in which the requested block must lie.
     first: A,
-    /// Last address of that range.
+    /// The last address of the range in which the requested block must lie.
     last: A,
 }
 
 impl<A: Width> FreeBlockSearch<A> {
-    /// The lowest block of the requested length that lies in both a free block and the range.
+    /// Returns the lowest block of the requested length that lies within both `free` and the search range.
     fn lowest_fit_in(&self, free: Block<A>) -> Option<Block<A>> {
         let start = free.address.max(self.first);
         let host_bits = !A::netmask(self.length);
@@ -66,14 +66,16 @@ impl<A: Width> FreeBlockSearch<A> {
         block.address <= self.last && self.first <= block.last()
     }
 
-    /// Whether the range contains the whole block.
+    /// Whether the search range contains all of `block`.
     fn range_contains(&self, block: Block<A>) -> bool {
         self.first <= block.address && block.last() <= self.last
     }
 
-    /// Searches a block that contains a node, by address: the free siblings left of the path, the node's slot, then the
-    /// siblings to the right. The length sets are exact for subtrees that are fully in the range, so only the range's
-    /// two edges can be searched in vain. Each level examines at most 64 sub-blocks.
+    /// Returns the lowest fitting free block in `block`, which contains the trie node `number`. It searches the free
+    /// siblings left of the path to the node, then the node itself, then the siblings to the right.
+    ///
+    /// The sets of free prefix lengths are exact for subtrees that lie fully in the search range, so a descent can fail
+    /// only at the range's two edges. Each level examines at most 64 sub-blocks.
     fn search_subtree(&self, nodes: &Nodes<A>, block: Block<A>, number: u32) -> Option<Block<A>> {
         if !self.range_overlaps(block) {
             return None;
@@ -97,14 +99,15 @@ impl<A: Width> FreeBlockSearch<A> {
             })
     }
 
-    /// Searches the slot of a node.
+    /// Returns the lowest fitting free block within the addresses that `node` covers.
     fn search_inside_node(&self, nodes: &Nodes<A>, node: &TrieNode<A>) -> Option<Block<A>> {
         let slot = node.covered_block();
         if !self.range_overlaps(slot) {
             return None;
         }
         let holes = node.free_block_starts(self.lengths);
-        // Skip what ends before the range, but not the hole in which the range starts.
+        // Skip the sub-blocks before the search range. If the range starts inside a free block, begin at that block's
+        // start.
         let start = node.sub_block_index(self.first.max(slot.address));
         let start = if node.used.contains(start) {
             start
@@ -130,8 +133,9 @@ impl<A: Width> FreeBlockSearch<A> {
             })
     }
 
-    /// The lowest wanted free block under a node whose enclosing block is fully in the range. The length sets direct
-    /// each step, so there is no backtracking.
+    /// Returns the lowest free block that may be split, within the block of prefix length `length` around the trie node
+    /// `number`. That block must lie fully in the search range. Each node records the free prefix lengths below it, so
+    /// the descent never backtracks.
     fn lowest_free_block(&self, nodes: &Nodes<A>, length: u8, number: u32) -> Option<Block<A>> {
         let (mut length, mut number) = (length, number);
         loop {
@@ -159,9 +163,10 @@ impl<A: Width> FreeBlockSearch<A> {
         }
     }
 
-    /// The longest prefix length among the maximal free blocks under a node that have a requested block in the range.
-    /// `lengths` is the set for the whole subtree. It answers for subtrees that are fully in the range, so only the
-    /// range's two edges are descended.
+    /// Returns the prefix length of the smallest maximal free block in `block` from which the request can be met within
+    /// the search range. `block` contains the trie node `number`, and `lengths` is the set of its free prefix lengths.
+    /// That set gives the answer for a subtree that lies fully in the range, so the search descends only at the range's
+    /// two edges.
     fn best_fit_length(
         &self,
         nodes: &Nodes<A>,
@@ -213,7 +218,8 @@ impl<A: Width> Trie<A> {
         search.best_fit_length(nodes, (self.cidr, lengths), top)
     }
 
-    /// The lowest free block of `length`, within a maximal free block of a wanted size.
+    /// Finds the lowest free block of prefix length `length`. It splits only the maximal free blocks that `wanted`
+    /// allows.
     pub fn find(&self, nodes: &Nodes<A>, length: u8, wanted: Wanted) -> Option<Block<A>> {
         self.find_within(nodes, length, wanted, self.cidr.address, self.cidr.last())
     }
@@ -230,7 +236,7 @@ impl<A: Width> Trie<A> {
         if length < self.cidr.length || length > A::BITS {
             return None;
         }
-        // A larger free block can be split; a smaller one is of no use.
+        // Ignore free blocks that are smaller than the requested block. Larger ones can be split.
         let lengths = wanted.length_mask::<A>() & A::netmask(length);
         let search = FreeBlockSearch {
             length,
@@ -245,7 +251,7 @@ impl<A: Width> Trie<A> {
         }
     }
 
-    /// The allocation of exactly that block.
+    /// Returns the id of the allocation of exactly `block`, if there is one.
     pub fn get(&self, nodes: &Nodes<A>, block: Block<A>) -> Option<u32> {
         self.covering(nodes, block)
             .filter(|(there, _)| *there == block)
@@ -271,7 +277,8 @@ impl<A: Width> Trie<A> {
             .then(|| nodes.first_allocation_below(number))
     }
 
-    /// The node at which the path to a block ends; `None` if no allocation can overlap the block.
+    /// Returns the trie node at which the descent toward `block` ends. `None` if the trie is empty or `block` is
+    /// outside its CIDR.
     fn deepest_node_toward(&self, nodes: &Nodes<A>, block: Block<A>) -> Option<u32> {
         let mut number = self.root.filter(|_| self.cidr.overlaps(block))?;
         while let Some(next) = nodes.next_node_toward(number, block) {

@@ -23,7 +23,8 @@ impl<A: Width> Trie<A> {
         }
     }
 
-    /// Visits the maximal free blocks that are wanted, by address. Each visit costs O(address bits).
+    /// Visits the maximal free blocks whose prefix length `wanted` allows, in address order. Each visit costs O(address
+    /// bits).
     pub fn free(
         &self,
         nodes: &Nodes<A>,
@@ -40,7 +41,8 @@ impl<A: Width> Trie<A> {
     }
 }
 
-/// Recurses one node per level, and examines only the sub-blocks in the range.
+/// Visits the allocations under the trie node `number` that start in `first..=last`. It examines only the sub-blocks in
+/// that range.
 fn visit_subtree_allocations<A: Width>(
     nodes: &Nodes<A>,
     number: u32,
@@ -72,7 +74,8 @@ fn visit_subtree_allocations<A: Width>(
     ControlFlow::Continue(())
 }
 
-/// Recurses one node per level, and only into subtrees with a wanted free block.
+/// Visits the maximal free blocks in `block` whose prefix length is in the mask `wanted`. `block` contains the trie
+/// node `number`. Subtrees without such a free block are skipped.
 fn visit_subtree_free_blocks<A: Width>(
     nodes: &Nodes<A>,
     (block, number): (Block<A>, u32),

@@ -1,11 +1,11 @@
 //! The free-space index: a trie that tracks which blocks of a CIDR are allocated and which are free.
 //!
 //! A [`Trie`] is the sparse, path-compressed trie of one CIDR. Each node covers an aligned block (its *slot*), divided
-//! into up to 64 equal sub-blocks. A sub-block is free, is part of an allocated block, or points to a child
-//! node. Free space needs no nodes, and a node whose only content is one child is skipped. Sub-blocks take the prefix
-//! length of the first block allocated in the node, because a pool mostly allocates adjacent blocks of one length; a
-//! million allocated addresses are thus four nodes deep. All tries of an address family share one [`Nodes`] arena; a
-//! trie itself is the index of its root node and a few counters.
+//! into up to 64 equal sub-blocks. A sub-block is free, is part of an allocated block, or points to a child node. Free
+//! space needs no nodes, and a node whose only content is one child is skipped. Sub-blocks take the prefix length of
+//! the first block allocated in the node, because a pool mostly allocates adjacent blocks of one length; a million
+//! allocated addresses are thus four nodes deep. All tries of an address family share one [`Nodes`] arena; a trie
+//! itself is the index of its root node and a few counters.
 //!
 //! These operations cost O(address bits), regardless of the number of allocations and the size of the CIDR: allocating,
 //! releasing, finding the lowest or best-fitting free block, finding the allocation that covers a block, and counting
@@ -17,7 +17,7 @@
 //! 1. A node's slot lies within the sub-block that points to it, and a node has an allocated block or at least two
 //!    children.
 //! 2. For each child, a node stores the set of prefix lengths of the maximal free blocks in that sub-block.
-//! 3. A trie's `counts` has the number of its maximal free blocks of each length.
+//! 3. A trie's `free_counts` has the number of its maximal free blocks of each length.
 //!
 //! A set of lengths is a bit mask as wide as an address. Length *n* is the *n*-th bit from the top, which is the last
 //! prefix bit of a block of that length. The free siblings on the path to a slot therefore form a mask too: a sibling

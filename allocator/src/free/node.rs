@@ -9,7 +9,7 @@ use super::width::{Block, Width};
 /// A trie node. Its per-sub-block values are stored in arrays, which [`super::Nodes`] owns.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TrieNode<A: Width> {
-    /// Sub-blocks that are not free, and those beyond the end of a small slot.
+    /// The sub-blocks that are not free. In a node with fewer than 64 sub-blocks, the surplus bits are set too.
     pub(super) used: SubBlockSet,
     /// The first sub-block of each allocated block, and each sub-block with a child.
     pub(super) entry_starts: SubBlockSet,
@@ -17,7 +17,7 @@ pub(super) struct TrieNode<A: Width> {
     pub(super) has_child: SubBlockSet,
     /// Sub-blocks with a child that has free space.
     pub(super) has_free: SubBlockSet,
-    /// For each of `starts`: the id of the allocation or of the child.
+    /// For each member of `entry_starts`: the id of the allocation or of the child node.
     pub(super) links: PooledArray,
     /// For each sub-block with a child: the lengths of its maximal free blocks.
     pub(super) free_lengths: PooledArray,
@@ -27,7 +27,8 @@ pub(super) struct TrieNode<A: Width> {
 }
 
 impl<A: Width> TrieNode<A> {
-    /// An empty node around an address, with sub-blocks of `length`. Its slot fits in a block of `slot_length`.
+    /// Creates an empty node around `address`, with sub-blocks of prefix length `length`. The node covers at most 64
+    /// sub-blocks, and at most a block of prefix length `slot_length`.
     pub(super) fn new(address: A, length: u8, slot_length: u8) -> Self {
         let slot_length = slot_length.max(length.saturating_sub(SUB_BLOCK_INDEX_BITS));
         let sub_blocks = SubBlockSet::aligned_range_around(0, length.saturating_sub(slot_length));
@@ -53,7 +54,7 @@ impl<A: Width> TrieNode<A> {
         }
     }
 
-    /// The length of a sub-block.
+    /// The prefix length of the node's sub-blocks.
     #[inline]
     pub(super) fn sub_block_length(&self) -> u8 {
         self.length
@@ -64,14 +65,15 @@ impl<A: Width> TrieNode<A> {
         self.length.wrapping_sub(self.slot_length)
     }
 
-    /// The sub-block of an address in the slot.
+    /// Returns the index of the sub-block that contains `address`, which must lie in the block that the node covers.
     #[inline]
     pub(super) fn sub_block_index(&self, address: A) -> u8 {
         let count = 1_u8.wrapping_shl(u32::from(self.stride_bits()));
         address.last_six_prefix_bits(self.length) & count.wrapping_sub(1)
     }
 
-    /// The sub-blocks that a block overlaps. The block must lie in the slot or contain it.
+    /// Returns the sub-blocks that `block` overlaps. `block` must lie within the block that the node covers, or contain
+    /// it.
     #[inline]
     pub(super) fn overlapped_sub_blocks(&self, block: Block<A>) -> SubBlockSet {
         let power = self
@@ -81,7 +83,7 @@ impl<A: Width> TrieNode<A> {
         SubBlockSet::aligned_range_around(self.sub_block_index(block.address), power)
     }
 
-    /// A sub-block as a block.
+    /// Returns the address block of the sub-block with the given index.
     #[inline]
     pub(super) fn sub_block_at(&self, sub_block: u8) -> Block<A> {
         Block {
@@ -112,14 +114,15 @@ impl<A: Width> TrieNode<A> {
         Block::around(self.sub_block_at(sub_block).address, length)
     }
 
-    /// The first sub-block of each maximal free block of these lengths that covers at least one sub-block.
+    /// Returns the first sub-block of each maximal free block whose prefix length is in the mask `lengths`. Free blocks
+    /// inside child nodes are not included.
     #[inline]
     pub(super) fn free_block_starts(&self, lengths: A) -> SubBlockSet {
         self.used
             .free_block_starts(lengths.last_six_prefix_bits(self.length))
     }
 
-    /// The lowest of them.
+    /// Returns the lowest sub-block that starts a maximal free block whose prefix length is in the mask `lengths`.
     #[inline]
     pub(super) fn lowest_free_block_start(&self, lengths: A) -> Option<u8> {
         self.used
@@ -135,18 +138,19 @@ impl<A: Width> TrieNode<A> {
     }
 }
 
-/// The lengths from `above` (exclusive) to `below` (inclusive): those of the free siblings on the path from a sub-block
-/// down to a child's slot.
+/// Returns the mask of the prefix lengths from `above` (exclusive) to `below` (inclusive). The free siblings on the
+/// compressed path from a sub-block down to its child node have these lengths.
 #[inline]
 pub(super) fn sibling_lengths_between<A: Width>(above: u8, below: u8) -> A {
-    // Fast path: in a densely allocated trie, most slots fill their sub-blocks.
+    // Fast path: in a densely allocated trie, most child nodes cover their whole sub-block, so there are no siblings.
     if above == below {
         return A::ZERO;
     }
     A::netmask(below) ^ A::netmask(above)
 }
 
-/// The siblings of these lengths to the left of the path to an address, by address.
+/// Yields, in address order, the sibling blocks to the left of the trie path to `address` whose prefix length is in the
+/// mask `lengths`.
 #[inline]
 pub(super) fn left_sibling_blocks<A: Width>(
     address: A,
@@ -162,7 +166,8 @@ pub(super) fn left_sibling_blocks<A: Width>(
     })
 }
 
-/// The siblings of these lengths to the right of the path to an address, by address.
+/// Yields, in address order, the sibling blocks to the right of the trie path to `address` whose prefix length is in
+/// the mask `lengths`.
 #[inline]
 pub(super) fn right_sibling_blocks<A: Width>(
     address: A,
@@ -178,7 +183,7 @@ pub(super) fn right_sibling_blocks<A: Width>(
     })
 }
 
-/// The longest length in a set that is not empty.
+/// Returns the longest prefix length in the mask `lengths`, which must not be empty.
 #[inline]
 pub(super) fn longest_length_in<A: Width>(lengths: A) -> u8 {
     A::BITS.saturating_sub(lengths.low_zeros())

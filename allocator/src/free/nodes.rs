@@ -16,7 +16,7 @@ pub struct Nodes<A: Width> {
     links: ArrayPool<u32>,
     /// The lengths of the free blocks under each child.
     free_lengths: ArrayPool<A::Packed>,
-    /// The ancestors of the node at which the last path ended, from the root. It is a reusable buffer for writes.
+    /// The ancestors of the trie node at which the last descent ended, starting at the root. Writes reuse this buffer.
     pub(super) path: Vec<u32>,
 }
 
@@ -37,7 +37,7 @@ impl<A: Width> Nodes<A> {
         self.arena.get(number)
     }
 
-    /// The child at a sub-block, or the allocation that starts there.
+    /// Returns the id of the child node at `sub_block`, or of the allocation that starts there.
     #[inline]
     pub(super) fn child_or_allocation_at(&self, node: &TrieNode<A>, sub_block: u8) -> u32 {
         self.links
@@ -53,8 +53,9 @@ impl<A: Width> Nodes<A> {
         )
     }
 
-    /// The next node on the path to a block. `None` if the sub-block has no child, or the node's sub-blocks are no larger than
-    /// the block. Path compression skips bits, so the block need not lie in the slots along the path.
+    /// Returns the child of node `number` that is next on the path to `block`. `None` if the sub-block has no child, or
+    /// the node's sub-blocks are no larger than `block`. Path compression skips bits, so the nodes along the path need
+    /// not contain `block`.
     #[inline]
     pub(super) fn next_node_toward(&self, number: u32, block: Block<A>) -> Option<u32> {
         let node = self.node(number);
@@ -64,7 +65,7 @@ impl<A: Width> Nodes<A> {
         has_child.then(|| self.child_or_allocation_at(node, sub_block))
     }
 
-    /// Lengths of the maximal free blocks in the slot of a node.
+    /// Returns the mask of the prefix lengths of the maximal free blocks in the node `number` and its descendants.
     #[inline]
     pub(super) fn free_block_lengths(&self, number: u32) -> A {
         let node = self.node(number);
@@ -77,7 +78,8 @@ impl<A: Width> Nodes<A> {
         open.fold(holes, |all, lengths| all | lengths)
     }
 
-    /// The lengths of the maximal free blocks in a block of `length` that contains only this node.
+    /// Returns the mask of the prefix lengths of the maximal free blocks in the block of prefix length `length` around
+    /// the node `number`. Everything in that block outside the node must be free.
     #[inline]
     pub(super) fn free_lengths_in_enclosing(&self, length: u8, number: u32) -> A {
         sibling_lengths_between::<A>(length, self.node(number).covered_block().length)
@@ -101,7 +103,7 @@ impl<A: Width> Nodes<A> {
         ))
     }
 
-    /// The first allocated block in the slot of a node.
+    /// Returns the lowest allocated block in the node `number` or its descendants, and its allocation id.
     pub(super) fn first_allocation_below(&self, number: u32) -> (Block<A>, u32) {
         let mut node = self.node(number);
         loop {
@@ -116,7 +118,8 @@ impl<A: Width> Nodes<A> {
         }
     }
 
-    /// The first allocated block that overlaps a block, in the node at which the path to that block ends.
+    /// Returns the lowest allocated block that overlaps `block`, and its allocation id. `number` is the node at which
+    /// the descent toward `block` ends.
     pub(super) fn first_overlapping_allocation(
         &self,
         number: u32,
@@ -133,7 +136,8 @@ impl<A: Width> Nodes<A> {
         self.allocation_at(node, sub_block)
     }
 
-    /// The only child of a node that has nothing else, and can therefore be skipped.
+    /// If the node `number` has exactly one child and no allocation, returns that child. Path compression skips such a
+    /// node.
     #[inline]
     pub(super) fn only_child(&self, number: u32) -> Option<u32> {
         let node = self.node(number);
@@ -142,7 +146,8 @@ impl<A: Width> Nodes<A> {
             .then(|| self.child_or_allocation_at(node, sub_block))
     }
 
-    /// Creates a node for a single allocated block, in a free block of `length`. Its sub-blocks have the size of the block.
+    /// Creates a node whose only content is the allocated `block`, and whose sub-blocks have the size of `block`. The
+    /// node lies within a free block of prefix length `length`.
     pub(super) fn insert_allocation_node(
         &mut self,
         length: u8,
@@ -155,8 +160,9 @@ impl<A: Width> Nodes<A> {
         number
     }
 
-    /// Creates a node in a block of `length`, above an existing node and a new allocated block next to it. The child's
-    /// slot fills its sub-block exactly, or is a multiple of six bits longer.
+    /// Creates a common parent for the existing node `below` and the newly allocated `block`, whose addresses share
+    /// `shared` leading bits. The parent lies within a block of prefix length `length`. The prefix that `below` covers
+    /// is as long as that of the parent's sub-blocks, or a multiple of six bits longer.
     pub(super) fn insert_parent_node(
         &mut self,
         (length, below): (u8, u32),
@@ -253,7 +259,8 @@ impl<A: Width> Nodes<A> {
         node.has_free = node.has_free.without(sub_block);
     }
 
-    /// Replaces a child of a node; see [`Nodes::refresh_child_free_space`].
+    /// Makes `below` the child of `above` in place of the child at the same sub-block. The caller must then update the
+    /// free space with [`Nodes::refresh_child_free_space`].
     pub(super) fn replace_child(&mut self, above: u32, below: u32) {
         let address = self.node(below).covered_block().address;
         let node = self.arena.get(above);

@@ -5,14 +5,14 @@ use core::iter;
 /// The number of address bits that select a sub-block.
 pub(super) const SUB_BLOCK_INDEX_BITS: u8 = 6;
 
-/// All sizes of holes, in the encoding of [`SubBlockSet::free_block_sizes`].
+/// The mask with every size of free block, in the encoding of [`SubBlockSet::free_block_sizes`].
 const ALL_FREE_SIZES_MASK: u8 = 63;
 
 /// A set of the sub-blocks 0 to 63. Sub-block 0 is the lowest bit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SubBlockSet(u64);
 
-/// For each size of a hole, by its power of two: the sub-blocks at which one of twice that size may start.
+/// Element *n* marks the sub-blocks at which an aligned run of 2^(*n*+1) sub-blocks can start.
 const BUDDY_PAIR_START_MASKS: [u64; 6] = [
     0x5555_5555_5555_5555,
     0x1111_1111_1111_1111,
@@ -48,25 +48,25 @@ impl SubBlockSet {
         Self(self.0 & !1_u64.wrapping_shl(u32::from(sub_block)))
     }
 
-    /// The union.
+    /// Returns the sub-blocks that are in either set.
     #[inline]
     pub(super) fn union(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
-    /// The intersection.
+    /// Returns the sub-blocks that are in both sets.
     #[inline]
     pub(super) fn intersection(self, other: Self) -> Self {
         Self(self.0 & other.0)
     }
 
-    /// The difference.
+    /// Returns the sub-blocks that are in this set but not in `other`.
     #[inline]
     pub(super) fn difference(self, other: Self) -> Self {
         Self(self.0 & !other.0)
     }
 
-    /// Those below a sub-block.
+    /// Returns the members whose index is lower than `sub_block`.
     #[inline]
     pub(super) fn members_below(self, sub_block: u8) -> Self {
         let lower = 1_u64.wrapping_shl(u32::from(sub_block)).wrapping_sub(1);
@@ -92,7 +92,7 @@ impl SubBlockSet {
         self.0.is_power_of_two()
     }
 
-    /// How many there are.
+    /// The number of sub-blocks in the set.
     #[inline]
     pub(super) fn count(self) -> u32 {
         self.0.count_ones()
@@ -122,7 +122,8 @@ impl SubBlockSet {
         })
     }
 
-    /// The base-2 logarithm of the size of the maximal hole around a free sub-block. At least one sub-block must be used.
+    /// Returns *n* such that the maximal free block around the free `sub_block` has 2^*n* sub-blocks. `self` is the set
+    /// of used sub-blocks, and must not be empty.
     #[inline]
     pub(super) fn free_size_log2_around(self, sub_block: u8) -> u8 {
         let mut power = 0_u8;
@@ -139,7 +140,8 @@ impl SubBlockSet {
         power
     }
 
-    /// The first sub-blocks of the maximal holes, for each size in turn. At least one sub-block must be used.
+    /// Yields, for each size of 1, 2, 4, … sub-blocks, a mask of the sub-blocks at which a maximal free block of that
+    /// size starts. `self` is the set of used sub-blocks, and must not be empty.
     #[inline]
     fn free_starts_by_size(self) -> impl Iterator<Item = u64> {
         let (mut free, mut size) = (!self.0, 1_u32);
@@ -152,7 +154,8 @@ impl SubBlockSet {
         })
     }
 
-    /// The sizes of the maximal holes, with bit *n* for 2^*n* sub-blocks. At least one sub-block must be used.
+    /// Returns the sizes of the maximal free blocks, with bit *n* for 2^*n* sub-blocks. `self` is the set of used
+    /// sub-blocks, and must not be empty.
     #[inline]
     pub(super) fn free_block_sizes(self) -> u8 {
         let holes = self.free_starts_by_size().zip(0_u32..);
@@ -161,7 +164,8 @@ impl SubBlockSet {
         })
     }
 
-    /// The first sub-blocks of the maximal holes of these sizes. At least one sub-block must be used.
+    /// Returns the first sub-block of each maximal free block whose size is in the mask `sizes`. `self` is the set of
+    /// used sub-blocks, and must not be empty.
     #[inline]
     pub(super) fn free_block_starts(self, sizes: u8) -> Self {
         let holes = self.free_starts_by_size().zip(0_u32..);
@@ -169,7 +173,8 @@ impl SubBlockSet {
         Self(wanted.fold(0, |all, (starts, _)| all | starts))
     }
 
-    /// The lowest of them.
+    /// Returns the lowest sub-block that starts a maximal free block whose size is in the mask `sizes`. `self` is the
+    /// set of used sub-blocks.
     #[inline]
     pub(super) fn lowest_free_block_start(self, sizes: u8) -> Option<u8> {
         if sizes == ALL_FREE_SIZES_MASK || self.0 == u64::MAX {

@@ -11,13 +11,13 @@ use super::width::{Block, Width};
 /// Why a block cannot be allocated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refused<A> {
-    /// It does not lie in the CIDR.
+    /// The block does not lie within the trie's CIDR.
     Outside,
-    /// It overlaps an allocated block; this is the first one by address.
+    /// The block overlaps at least one allocated block. The fields describe the overlap with the lowest address.
     Taken {
         /// The allocated block.
         block: Block<A>,
-        /// Its allocation id.
+        /// The allocation id of the allocated block.
         allocation: u32,
     },
 }
@@ -26,10 +26,10 @@ pub enum Refused<A> {
 #[derive(Debug, Clone)]
 pub struct Trie<A: Width> {
     pub(super) cidr: Block<A>,
-    /// The index of its root node; `None` if nothing is allocated.
+    /// The index of the trie's root node. `None` if nothing is allocated.
     pub(super) root: Option<u32>,
-    /// The number of maximal free blocks of each length, starting at the CIDR's own. None exceeds the number of
-    /// allocations, so 32 bits suffice.
+    /// The number of maximal free blocks of each prefix length, starting with the CIDR's own length. No count exceeds
+    /// the number of allocations, so 32 bits suffice.
     free_counts: Vec<u32>,
 }
 
@@ -45,7 +45,7 @@ impl<A: Width> Trie<A> {
         }
     }
 
-    /// The CIDR.
+    /// The CIDR that the trie covers.
     pub fn cidr(&self) -> Block<A> {
         self.cidr
     }
@@ -58,7 +58,7 @@ impl<A: Width> Trie<A> {
     /// Allocates a free block.
     ///
     /// # Errors
-    /// [`Refused`], and nothing has changed.
+    /// [`Refused`] if the block is outside the CIDR or not free. The trie is then unchanged.
     pub fn take(
         &mut self,
         nodes: &mut Nodes<A>,
@@ -86,7 +86,7 @@ impl<A: Width> Trie<A> {
         self.allocate_beside_child(nodes, number, (block, allocation))
     }
 
-    /// Allocates a block inside the slot of the node at which its path ends.
+    /// Allocates `block`, which lies within the node `number`. The descent toward `block` ended at that node.
     fn allocate_inside_node(
         &mut self,
         nodes: &mut Nodes<A>,
@@ -115,14 +115,15 @@ impl<A: Width> Trie<A> {
             return Ok(());
         }
         nodes.mark_allocated(number, block, allocation);
-        // Usually the set of hole sizes is unchanged, so the ancestors need no update.
+        // Update the ancestors only if the node's set of free block sizes has changed. Usually it has not.
         if nodes.node(number).used.free_block_sizes() != sizes {
             Self::propagate_free_space(nodes, number);
         }
         Ok(())
     }
 
-    /// Allocates a block that lies in a child's sub-block, but outside that child's slot.
+    /// Allocates `block` next to the node `below`: in the same sub-block of the parent, but not within the addresses
+    /// that `below` covers.
     fn allocate_beside_child(
         &mut self,
         nodes: &mut Nodes<A>,
@@ -146,7 +147,8 @@ impl<A: Width> Trie<A> {
         Ok(())
     }
 
-    /// Descends to the end of the path to a block, and records the ancestors.
+    /// Descends from the node `top` toward `block`, and returns the last node. Records that node's ancestors in
+    /// `nodes.path`.
     fn descend_recording_path(nodes: &mut Nodes<A>, top: u32, block: Block<A>) -> u32 {
         nodes.path.clear();
         let mut number = top;
@@ -193,7 +195,8 @@ impl<A: Width> Trie<A> {
         Some(allocation)
     }
 
-    /// Replaces the node at the end of the path.
+    /// Links the node `number` in place of the old child of the last node in `nodes.path`, or as the root if the path
+    /// is empty.
     fn replace_child(&mut self, nodes: &mut Nodes<A>, number: u32) {
         match nodes.path.last() {
             Some(above) => nodes.replace_child(*above, number),
@@ -212,7 +215,8 @@ impl<A: Width> Trie<A> {
         }
     }
 
-    /// Updates the counts after a block of `length` was split off a maximal free block of `whole`.
+    /// Updates `free_counts` after a block of prefix length `length` was split off a maximal free block of prefix
+    /// length `whole`.
     pub(super) fn update_counts_after_split(&mut self, whole: u8, length: u8) {
         let mut counts = self.free_counts_between_mut(whole, length);
         if let Some(count) = counts.next() {
@@ -227,7 +231,8 @@ impl<A: Width> Trie<A> {
         }
     }
 
-    /// Updates the counts after a freed block of `length` merged into a maximal free block of `whole`.
+    /// Updates `free_counts` after a freed block of prefix length `length` has merged into a maximal free block of
+    /// prefix length `whole`.
     pub(super) fn update_counts_after_merge(&mut self, whole: u8, length: u8) {
         let mut counts = self.free_counts_between_mut(whole, length);
         if let Some(count) = counts.next() {
@@ -242,7 +247,7 @@ impl<A: Width> Trie<A> {
         }
     }
 
-    /// The counts of the lengths from `whole` to `length`, both inclusive.
+    /// Iterates over the counters of free blocks for the prefix lengths from `whole` to `length`, both inclusive.
     fn free_counts_between_mut(&mut self, whole: u8, length: u8) -> impl Iterator<Item = &mut u32> {
         let index = |length: u8| usize::from(length.saturating_sub(self.cidr.length));
         let range = index(whole)..=index(length);
@@ -281,7 +286,8 @@ impl<A: Width> Trie<A> {
             .map(|(length, _)| length)
     }
 
-    /// Recomputes the derived data and compares it.
+    /// Checks the trie's invariants, by recomputing the free prefix lengths and counts and comparing them with the
+    /// stored values.
     ///
     /// # Errors
     /// The number of the invariant (see [`super`]) that does not hold.
@@ -289,7 +295,7 @@ impl<A: Width> Trie<A> {
         let mut recounted = Self::new(self.cidr);
         if let Some(top) = self.root {
             recounted.free_counts = zeroed_free_counts(self.cidr);
-            // Each entry is a node and its enclosing block.
+            // A stack of the nodes still to check, each with the block in which it must lie.
             let mut open = vec![(top, self.cidr)];
             while let Some((number, place)) = open.pop() {
                 let node = nodes.node(number);
@@ -298,7 +304,8 @@ impl<A: Width> Trie<A> {
                 if !place.contains(slot) || node.entry_starts.is_empty() || alone {
                     return Err(1);
                 }
-                // On the way from the sub-block down to the slot there is one free sibling of each length.
+                // Count the free blocks that path compression skips: one sibling of each prefix length between the
+                // parent's sub-block and this node.
                 let siblings = place.length.saturating_add(1)..=slot.length;
                 siblings.for_each(|length| recounted.increment_free_count(length));
                 for hole in node.free_block_starts(A::netmask(A::BITS)).iter() {

@@ -6,7 +6,8 @@ use super::nodes::Nodes;
 use super::trie::Trie;
 use super::width::{Block, Width};
 
-/// Limits the work of a count. Once it is spent, the count is a lower bound.
+/// Limits the number of steps that counting used addresses may take. If the budget runs out, the result is only a lower
+/// bound.
 #[derive(Debug)]
 pub(crate) struct StepBudget {
     steps: u32,
@@ -37,7 +38,7 @@ impl StepBudget {
         counted
     }
 
-    /// Whether a step was refused.
+    /// Whether `try_take_step` has failed because no step was left.
     pub(crate) fn is_exceeded(&self) -> bool {
         self.exceeded
     }

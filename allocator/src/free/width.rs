@@ -13,11 +13,11 @@ pub trait Width:
     + BitXor<Output = Self>
     + Not<Output = Self>
 {
-    /// Length of a single address: 32 or 128.
+    /// The number of bits in an address, and so the prefix length of a single address: 32 or 128.
     const BITS: u8;
-    /// No bit set: the lowest address, and the empty set of lengths.
+    /// The value with no bit set. It is both the lowest address and the empty mask of prefix lengths.
     const ZERO: Self;
-    /// The same number without alignment, so that nodes are small.
+    /// The address as a byte array. An array has an alignment of 1, which keeps trie nodes small.
     type Packed: Copy + Debug + Default;
 
     /// Converts to the packed form.
@@ -26,7 +26,8 @@ pub trait Width:
     fn unpack(packed: Self::Packed) -> Self;
     /// A mask of the highest `length` bits; all bits if `length` exceeds the width.
     fn netmask(length: u8) -> Self;
-    /// The last prefix bit of a block of `length`, which represents that length in a set; zero for length 0.
+    /// Returns a mask with only the last bit of a prefix of `length` bits, or zero for length 0. In a set of prefix
+    /// lengths, this bit stands for `length`.
     fn prefix_length_bit(length: u8) -> Self;
     /// How many of the highest bits are zero.
     fn high_zeros(self) -> u8;
@@ -36,7 +37,7 @@ pub trait Width:
     fn last_six_prefix_bits(self, length: u8) -> u8;
     /// The inverse of `last_six_prefix_bits`, with all other bits zero.
     fn from_last_six_prefix_bits(six: u8, length: u8) -> Self;
-    /// The next number; `None` after the last.
+    /// Returns the next address, or `None` after the highest address.
     fn next(self) -> Option<Self>;
 }
 
@@ -65,7 +66,7 @@ macro_rules! width {
 
             #[inline]
             fn prefix_length_bit(length: u8) -> Self {
-                // Length 0 would be the bit above the highest: `checked_shl` refuses it.
+                // For length 0 the shift equals the width, so `checked_shl` fails and the result is 0.
                 let position = <$number>::BITS.saturating_sub(u32::from(length));
                 Self::from(1_u8).checked_shl(position).unwrap_or(0)
             }

@@ -22,7 +22,7 @@ pub(crate) struct Allocation {
     pub(crate) returned: bool,
     pub(crate) pool: PoolId,
     pub(crate) generation: u64,
-    /// Revision of the last change.
+    /// The revision at which the allocation last changed.
     pub(crate) revision: u64,
     /// Wall time at which this generation was allocated.
     pub(crate) allocated_at_ms: u64,
@@ -49,26 +49,29 @@ pub(crate) struct Claim {
     pub(crate) lifecycle: Option<Arc<Lifecycle>>,
 }
 
-/// The parts of a claim's request that cannot be derived from its block. Retries are compared with them.
+/// The parts of a claim's request that cannot be derived from its block. A repeated request is compared with these
+/// fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RequestedClaimFields {
     pub(crate) prefix_length: Option<u8>,
-    /// The request named exactly this block.
+    /// Whether the request named the exact block.
     pub(crate) cidr: bool,
-    /// The request specified the family.
+    /// Whether the request specified the address family.
     pub(crate) family: bool,
-    /// The claim is a reservation.
+    /// Whether the claim has the purpose `Reservation`.
     pub(crate) reservation: bool,
     #[serde(with = "crate::versioned::v6")]
     pub(crate) marks: ClaimMarks,
 }
 
-/// Facts that few claims have. They fit into the padding of a claim's record and of its history record.
+/// Flags that few claims have set. They take no extra memory, because they fit into the padding of a claim's record and
+/// of its history record.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ClaimMarks {
     pub(crate) manager: Option<Manager>,
     pub(crate) placement: Placement,
-    /// An inserted pool has taken it in, so its request names one of that pool's `taken_from`.
+    /// Whether the claim moved into its pool when that pool was inserted. The claim's request then names a pool in the
+    /// new pool's `taken_from`.
     pub(crate) taken_in: bool,
 }
 
@@ -76,19 +79,19 @@ pub(crate) struct ClaimMarks {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Extras {
     pub(crate) owner: Option<Owner>,
-    /// The ranges in which the block had to lie.
+    /// The ranges within which the request wanted its block. Empty if it set no such limit.
     pub(crate) within: Box<[Range]>,
-    /// The selector that chose its pool.
+    /// The selector that chose the claim's pool, if the request had one.
     pub(crate) selector: Option<Box<PoolSelector>>,
     pub(crate) labels: PackedLabels,
     pub(crate) annotations: PackedLabels,
     pub(crate) description: Box<str>,
-    /// The class and the scope that chose its pool.
+    /// The class and scope that chose the claim's pool, if the request was by class.
     #[serde(with = "crate::versioned::v4")]
     pub(crate) class: Option<Box<ClassChoice>>,
 }
 
-/// The size counted for a range: two IPv6 addresses.
+/// The bytes that `size_bytes` counts for one address range: the size of two IPv6 addresses.
 const ADDRESS_RANGE_BYTES: usize = 32;
 
 impl Allocation {
@@ -97,7 +100,8 @@ impl Allocation {
         matches!(self.holder, Holder::Reservation { .. })
     }
 
-    /// Whether this is the record of a range claim. It names the whole block of its pool, and takes no space in it.
+    /// Whether this is the record of a range claim, which holds a whole carved pool. Such a record has the pool's
+    /// block, but takes no space in the pool.
     pub(crate) fn is_range_claim(&self) -> bool {
         self.claim().is_some_and(Claim::holds_carved_pool)
     }
@@ -107,12 +111,12 @@ impl Allocation {
         self.purpose() != Purpose::Reservation
     }
 
-    /// The marks of its claim; none for another holder.
+    /// Returns the `ClaimMarks` of the allocation's claim, or the default marks if the holder is not a claim.
     pub(crate) fn marks(&self) -> ClaimMarks {
         self.claim().map_or_default(|claim| claim.asked.marks)
     }
 
-    /// Whether its holder is a child pool, or a claim that is neither a reservation nor a router.
+    /// Whether the allocation's holder is a child pool, or a claim that is neither a reservation nor a router.
     pub(crate) fn is_ordinary_holder(&self) -> bool {
         self.is_subject_to_policy() && self.marks().placement != Placement::Router
     }
@@ -140,7 +144,8 @@ impl Allocation {
         self.lifecycle()?.kept.as_ref()
     }
 
-    /// Records that its claim has moved from this block, which is in its grace period.
+    /// Records that the claim has moved from this block to another. Does nothing unless the block is in its grace
+    /// period.
     pub(crate) fn mark_as_moved(&mut self) {
         if let Holder::Claim(Claim {
             lifecycle: Some(lifecycle),
@@ -164,7 +169,8 @@ impl Allocation {
             .unwrap_or(self.revision)
     }
 
-    /// A copy of the lifecycle fields for modification, with the original revision of the allocation preserved in it.
+    /// Returns a copy of the lifecycle fields for the caller to modify. The copy stores the revision at which the
+    /// allocation began, which the update would otherwise overwrite.
     pub(crate) fn lifecycle_copy_for_update(&self) -> Lifecycle {
         let lifecycle = self.lifecycle();
         Lifecycle {
@@ -173,23 +179,23 @@ impl Allocation {
         }
     }
 
-    /// The prefix length that the claim had before it first grew.
+    /// The prefix length that the claim had before it first grew. `None` if it has never grown.
     pub(crate) fn length_before_growth(&self) -> Option<u8> {
         self.lifecycle()?.grown_from
     }
 
-    /// Whether the block has this prefix length, or has grown through it.
+    /// Whether `length` is the block's prefix length, or lies between that and the length before the claim grew.
     pub(crate) fn has_had_length(&self, length: u8) -> bool {
         let now = self.block.length();
         (now..=self.length_before_growth().unwrap_or(now)).contains(&length)
     }
 
-    /// Whether this is the block, or a part from which it may have grown.
+    /// Whether `block` is the allocation's block, or a part of it that the claim may have had before it grew.
     pub(crate) fn has_had_block(&self, block: Prefix) -> bool {
         self.block.contains(block) && self.has_had_length(block.length())
     }
 
-    /// The lease on which the block is held.
+    /// The claim lease of this allocation. `None` if the claim has no lease, or the holder is not a claim.
     pub(crate) fn lease(&self) -> Option<&Lease> {
         self.claim()?.lifecycle.as_ref()?.lease.as_ref()
     }
@@ -212,17 +218,17 @@ impl Allocation {
 }
 
 impl Claim {
-    /// The selector that chose its pool, if it named none.
+    /// The selector that chose the claim's pool. `None` if the request had no selector.
     pub(crate) fn pool_selector(&self) -> Option<&PoolSelector> {
         self.extras.as_ref()?.selector.as_deref()
     }
 
-    /// The class that chose its pool.
+    /// The class and scope that chose the claim's pool. `None` if the request was not by class.
     pub(crate) fn class_choice(&self) -> Option<&ClassChoice> {
         self.extras.as_ref()?.class.as_deref()
     }
 
-    /// Whether it holds a carved pool instead of a block.
+    /// Whether this is a range claim, which holds a whole carved pool instead of a block.
     pub(crate) fn holds_carved_pool(&self) -> bool {
         self.extras.as_deref().is_some_and(Extras::is_range_claim)
     }
@@ -242,7 +248,7 @@ impl Claim {
             .map_or_else(ClaimLifecycle::default, |lifecycle| lifecycle.asked)
     }
 
-    /// The manager that its name or its legacy keys declare.
+    /// The manager that the claim's name, labels or annotations declare, if any.
     pub(crate) fn declared_manager(&self) -> Option<Manager> {
         legacy::declared_claim_manager(
             self.name.as_str(),
@@ -261,12 +267,12 @@ impl Claim {
 }
 
 impl Extras {
-    /// Whether its claim holds a carved pool instead of a block.
+    /// Whether these fields belong to a range claim, which holds a whole carved pool instead of a block.
     pub(crate) fn is_range_claim(&self) -> bool {
         self.class.as_ref().is_some_and(|class| class.range)
     }
 
-    /// The total size of its strings, ranges and selector, in bytes.
+    /// The total size of the claim's optional strings, ranges and selector, in bytes.
     pub(crate) fn size_bytes(&self) -> usize {
         let owner = self.owner.as_ref().map_or(0, |owner| owner.as_str().len());
         [

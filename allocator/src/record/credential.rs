@@ -17,18 +17,20 @@ pub(crate) struct Credential {
     /// The serial number of each grant's tenant; 0 for a grant in all tenants. A tenant that is recreated under the
     /// same name has a new serial number, and so does not inherit the grant.
     pub(crate) tenants: Box<[u64]>,
-    /// A unique number that is never reused.
+    /// The credential's serial number, which is unique and never reused.
     pub(crate) serial: u64,
     pub(crate) revision: u64,
     pub(crate) created_at_ms: u64,
     pub(crate) created_by: Box<str>,
     pub(crate) used_at_ms: Option<u64>,
-    /// The pools of each grant; empty if no grant is limited to pools. The names in `spec` may be outdated.
+    /// For each grant in `spec`, the pools to which it is limited. Empty if no grant is limited to pools. The pool
+    /// names in `spec` may be outdated.
     #[serde(with = "crate::versioned::v6")]
     pub(crate) pools: Vec<Vec<GrantedPool>>,
 }
 
-/// A pool to which a role is limited. A later pool may get its id, but not its revision.
+/// A pool to which an access role is limited. A later pool may reuse the id, so `created_revision` tells the two pools
+/// apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GrantedPool {
     pub(crate) id: PoolId,

@@ -17,27 +17,28 @@ pub(crate) struct EndedAllocation {
     pub(crate) gateway: Option<Address>,
     pub(crate) returned: bool,
     pub(crate) generation: u64,
-    /// The revision at which it was released or expired.
+    /// The revision at which the allocation was released or expired.
     pub(crate) revision: u64,
-    /// The revision at which its block became free or was reallocated, which is later if it had a grace period.
+    /// The revision at which the block became free or was reallocated. It is later than `revision` if there was a grace
+    /// period.
     pub(crate) gone: u64,
-    /// Why it ended.
+    /// Why the allocation ended.
     pub(crate) reason: EndReason,
     pub(crate) freed: Option<FreedBy>,
     pub(crate) allocated_at_ms: u64,
-    /// Wall time of the end.
+    /// The wall time at which the allocation ended.
     pub(crate) until_ms: u64,
     /// The serial number of the holder's tenant, which is never reused.
     pub(crate) tenant_serial: u64,
     pub(crate) tenant: InternedStringId,
-    /// The tenant of its pool.
+    /// The name of the tenant that owned the pool. It differs from `tenant` if the pool was shared.
     pub(crate) pool_tenant: InternedStringId,
     pub(crate) pool: InternedStringId,
     pub(crate) space: InternedStringId,
     pub(crate) holder: EndedHolder,
 }
 
-/// Who held it.
+/// The claim or child pool that held an allocation that has ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum EndedHolder {
     Claim {
@@ -61,7 +62,8 @@ impl EndedAllocation {
         }
     }
 
-    /// Its last state as an allocation. The ids in it are those of no record.
+    /// Rebuilds the allocation's last state as an `Allocation`. The pool and tenant ids in the result are placeholders
+    /// that refer to no record.
     pub(crate) fn to_allocation(&self) -> Allocation {
         const NO_ID: u32 = u32::MAX;
         Allocation {
@@ -95,7 +97,7 @@ impl EndedAllocation {
         (subnet.unwrap_or(self.block), self.gateway)
     }
 
-    /// The interned strings that it refers to.
+    /// The ids of the interned strings that this record refers to.
     pub(crate) fn interned_string_ids(&self) -> [InternedStringId; 4] {
         [self.tenant, self.pool_tenant, self.pool, self.space]
     }
@@ -109,7 +111,8 @@ impl EndedAllocation {
         }
     }
 
-    /// Whether it is the record of a range claim. The block's history is that of its carved pool.
+    /// Whether this is the record of a range claim, which held a whole carved pool. The block's history is in the
+    /// records of that pool instead.
     pub(crate) fn is_range_claim(&self) -> bool {
         self.optional_fields().is_some_and(Extras::is_range_claim)
     }
@@ -122,8 +125,8 @@ impl EndedAllocation {
         }
     }
 
-    /// The size counted against the history's byte limit: a constant plus its strings, so it is the same on every
-    /// platform.
+    /// The bytes that this record counts against the history's byte limit. It is a constant plus the size of the
+    /// record's strings, and so is the same on every platform.
     pub(crate) fn history_size_bytes(&self) -> u64 {
         let extras = self.optional_fields().map_or(0, Extras::size_bytes);
         let lifecycle = if self.lifecycle().is_some() { 128 } else { 0 };

@@ -12,9 +12,9 @@ pub(crate) type InternedStringId = Option<core::num::NonZeroU32>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Event {
     pub(crate) revision: u64,
-    /// Wall time, for display.
+    /// The wall time of the event, for display.
     pub(crate) at_ms: u64,
-    /// The log clock, which determines the event's age.
+    /// The time of the event on the log clock, from which its age is computed.
     pub(crate) now_ms: u64,
     /// The generation of the affected allocation; 0 if there is none.
     pub(crate) generation: u64,
@@ -23,7 +23,7 @@ pub(crate) struct Event {
     pub(crate) actor: InternedStringId,
     pub(crate) source: InternedStringId,
     pub(crate) ordinal: u32,
-    /// The low 32 bits of the generation counter at that time.
+    /// The low 32 bits of the state's generation counter at the time of the event.
     pub(crate) given: u32,
     /// The id of the allocation's record. After the allocation ends, the id may be vacant or reused.
     pub(crate) allocation: u32,
@@ -44,7 +44,7 @@ impl Event {
         }
     }
 
-    /// When it happened, on both clocks.
+    /// The time of the event, as wall time and on the log clock.
     pub(crate) fn instant(&self) -> Instant {
         Instant {
             wall_ms: self.at_ms,
@@ -52,7 +52,7 @@ impl Event {
         }
     }
 
-    /// The interned strings that it refers to.
+    /// The ids of the interned strings that the event refers to.
     pub(crate) fn interned_string_ids(&self) -> [InternedStringId; 4] {
         [self.tenant, self.pool, self.actor, self.source]
     }

@@ -20,17 +20,18 @@ use super::{
     PackedLabels, Pool, ReconcileScopeRecord, Replaced, ReplacedRecord, SuspectedOrphan, Tenant,
 };
 
-/// The minimum size counted for an allocation. A plain claim needs less, but a confirmation, a renewal or a release
-/// into a grace period adds [`LIFECYCLE_BYTES`], and a full cluster does not reject those.
+/// The minimum number of bytes counted for an allocation. A plain claim needs less. The surplus is headroom: a
+/// confirmation, a renewal or a release into a grace period adds [`LIFECYCLE_BYTES`], and is accepted even when the
+/// cluster's memory is full.
 const ALLOCATION_BYTES_MIN: u64 = 256;
-/// A lease, a confirmation or a grace period.
+/// The bytes counted for a claim's `Lifecycle`, which holds its lease, confirmation or grace period.
 const LIFECYCLE_BYTES: u64 = 208;
-/// The header of an `Arc`.
+/// The size of the reference counts in an `Arc`.
 const ARC_HEADER_BYTES: usize = 16;
 
 /// A record whose memory is counted.
 pub(crate) trait MemoryFootprint {
-    /// Its bytes in memory.
+    /// Estimates the number of bytes that the record takes in memory.
     fn footprint(&self) -> u64;
 }
 
@@ -69,8 +70,9 @@ impl MemoryFootprint for Replaced {
             }
             ReplacedRecord::Pool(_, pool) => pool.footprint(),
         };
-        // Edits can replace the whole history within a second, so each checkpoint has its own copy. With the actual size, a node of
-        // 256 MiB runs out of memory through fragmentation.
+        // Count the record twice. Edits can replace the whole history within a second, so each checkpoint has its own
+        // copy. If only the actual size were counted, a node with 256 MiB would run out of memory through
+        // fragmentation.
         saturating_sum([128, record, record])
     }
 }
@@ -137,7 +139,7 @@ impl MemoryFootprint for Pool {
             2_048,
             items_footprint(self.blocks.len(), 512),
             items_footprint(self.gateways.len(), 128),
-            // With their entries in the index of gateways.
+            // The size of a next hop includes its entry in the index of gateways.
             items_footprint(self.next_hops.len(), 256),
             items_footprint(self.leased_ranges().count(), 192),
             self.slice.as_deref().map_or(0, slice_footprint),
@@ -162,12 +164,13 @@ impl MemoryFootprint for Pool {
             saturating_sum(aliases),
             saturating_sum(exclusions),
             network_config_footprint(&spec.network_config),
-            // The index for selectors has a copy of each label, and a set of pools for it.
+            // Count the labels twice, and add a set of pools for each, because the index for selectors stores both.
             label_map_footprint(&spec.labels).saturating_mul(2),
             items_footprint(spec.labels.len(), 384),
             label_map_footprint(&spec.annotations),
             boxed_string_footprint(&spec.description),
-            // The index of classes has an entry for each offer, and a copy of a carved pool's scope.
+            // Include the index of classes, which has an entry for each class that the pool offers, and a copy of a
+            // carved pool's scope.
             names_footprint(&spec.classes),
             items_footprint(spec.classes.len(), 512),
             label_map_footprint(&spec.scope).saturating_mul(2),
@@ -193,7 +196,7 @@ impl MemoryFootprint for Class {
 }
 
 impl MemoryFootprint for Content {
-    /// Counted with its pool.
+    /// Returns 0, because the pool's own footprint includes this record.
     fn footprint(&self) -> u64 {
         0
     }
@@ -254,7 +257,8 @@ impl MemoryFootprint for Credential {
     }
 }
 
-/// A set takes memory for eleven names at a time.
+/// Estimates the memory of the pool names in a grant. The fixed part is there because a `BTreeSet` allocates room for
+/// eleven names at a time.
 fn granted_names_footprint(grant: &PoolGrant) -> u64 {
     let names = grant.pools.iter();
     let names = names.map(|name| list_string_footprint(name.as_str()).saturating_add(32));
@@ -494,7 +498,7 @@ fn packed_labels_footprint(labels: &PackedLabels) -> u64 {
     ])
 }
 
-/// Labels in a `BTreeMap`, whose first node has capacity for eleven.
+/// Estimates the memory of labels in a `BTreeMap`, whose first node has capacity for eleven.
 fn label_map_footprint(labels: &Labels) -> u64 {
     if labels.is_empty() {
         return 0;
@@ -510,22 +514,23 @@ fn label_map_footprint(labels: &Labels) -> u64 {
     saturating_sum([384, saturating_sum(pairs)])
 }
 
-/// A text in a list or a set.
+/// Estimates the memory of a string in a list or set, including its slot there.
 fn list_string_footprint(text: &str) -> u64 {
     saturating_sum([48, boxed_string_footprint(text)])
 }
 
-/// A text in an `Arc`.
+/// Estimates the heap memory of an `Arc<str>`.
 fn arc_string_footprint(text: &str) -> u64 {
     heap_block_footprint(text.len().saturating_add(ARC_HEADER_BYTES))
 }
 
-/// A text in a `Box`.
+/// Estimates the heap memory of a `Box<str>`.
 fn boxed_string_footprint(text: &str) -> u64 {
     heap_block_footprint(text.len())
 }
 
-/// A block of the heap. Allocators round up to 16 bytes, and larger blocks to one of four sizes per power of two.
+/// Estimates the memory that a heap allocation of `bytes` takes. Memory allocators round up to 16 bytes, and round
+/// larger blocks to one of four sizes per power of two.
 fn heap_block_footprint(bytes: usize) -> u64 {
     let bytes = len_to_u64(bytes);
     let step = (bytes.next_power_of_two() >> 3_u32).max(16);

@@ -19,28 +19,31 @@ pub(crate) struct Lifecycle {
     pub(crate) asked: ClaimLifecycle,
     pub(crate) lease: Option<Lease>,
     pub(crate) in_use_at_ms: Option<u64>,
-    /// The revision of the confirmation.
+    /// The revision at which the claim was confirmed as in use. `None` if it has not been confirmed.
     pub(crate) in_use_revision: Option<u64>,
-    /// Set if the holder got its previous block back, or had it under another name.
+    /// The times of the earlier allocation, if the holder got its previous block back or had the block under another
+    /// claim name.
     pub(crate) returned: Option<PreviousAllocationTimes>,
-    /// Set if the claim was released and the block is in its grace period.
+    /// The block's grace period. `None` until the claim is released.
     pub(crate) kept: Option<GracePeriod>,
-    /// The revision at which the allocation began, once its record has changed. Until then it is the record's revision.
+    /// The revision at which the allocation began. `None` until the allocation's record first changes, because the
+    /// record's own revision says the same until then.
     pub(crate) given_revision: Option<u64>,
-    /// The prefix length that the claim had before it first grew. Its original request still matches.
+    /// The prefix length that the claim had before it first grew. It is kept so that a repeat of the original request
+    /// still matches.
     #[serde(with = "crate::versioned::v4")]
     pub(crate) grown_from: Option<u8>,
-    /// The claim's first allocation, if it has grown or was handed over since.
+    /// The claim's first allocation, if the claim has since grown, been handed over or been renamed.
     #[serde(with = "crate::versioned::v5")]
     pub(crate) origin: Option<Box<ClaimOrigin>>,
 }
 
-/// A lease.
+/// A claim lease: the time limit after which the claim is released unless it is renewed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lease {
     pub(crate) ttl_seconds: u32,
     pub(crate) expires_ms: u64,
-    /// When it was announced as expiring soon.
+    /// The wall time at which the lease was announced as expiring soon. `None` if it has not been announced.
     pub(crate) told_at_ms: Option<u64>,
 }
 
@@ -51,17 +54,18 @@ pub(crate) struct PreviousAllocationTimes {
     pub(crate) released_at_ms: u64,
 }
 
-/// A grace period.
+/// The grace period of a released block, during which the block is kept for its last holder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GracePeriod {
     pub(crate) released_at_ms: u64,
     /// Whether the lease expired, as opposed to an explicit release.
     pub(crate) expired: bool,
-    /// When the period ends; `None` if an operator must reclaim the block.
+    /// When the grace period ends, by the log clock. `None` if the block is retained until an operator reclaims it.
     pub(crate) reclaim_ms: Option<u64>,
-    /// Increases with each release, to identify the latest one.
+    /// A number that increases with each release, so that the latest of several released blocks can be identified.
     pub(crate) serial: u64,
-    /// Whether its claim has moved to another block. The host may still use this one, so it returns to nobody.
+    /// Whether the claim has moved from this block to another. The host may still use the old block, so no claim gets
+    /// it back during the grace period.
     #[serde(with = "crate::versioned::v6")]
     pub(crate) moved: bool,
 }
@@ -88,7 +92,7 @@ impl Lease {
 }
 
 impl Lifecycle {
-    /// Whether its use was confirmed at or before a revision.
+    /// Whether the claim was confirmed as in use at or before `revision`.
     pub(crate) fn was_confirmed_by_revision(&self, revision: u64) -> bool {
         self.in_use_revision.is_some_and(|since| since <= revision)
     }

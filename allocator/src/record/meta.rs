@@ -17,11 +17,11 @@ pub(crate) struct Meta {
     /// The active version of formats and rules.
     pub(crate) version: u32,
     pub(crate) cluster_id: Option<u128>,
-    /// Increases by one for each command that changed something.
+    /// The current revision. It increases by one for each command that changes something.
     pub(crate) revision: u64,
     /// The last generation issued.
     pub(crate) generation: u64,
-    /// The last serial number of a tenant.
+    /// The last serial number issued, for example to a tenant or a credential.
     pub(crate) serial: u64,
     pub(crate) clock: Clock,
     pub(crate) bounds: EventRetentionLimits,
@@ -29,20 +29,21 @@ pub(crate) struct Meta {
     pub(crate) events: (u64, u64),
     /// The sequence numbers of the oldest ended allocation and of the next one.
     pub(crate) ended: (u64, u64),
-    /// The newest event that was dropped.
+    /// The newest event that was dropped from the history. `None` if none was dropped.
     pub(crate) dropped: Option<EventId>,
-    /// Wall time of that event.
+    /// The wall time of the newest event that was dropped from the history.
     pub(crate) dropped_at_ms: u64,
     /// When the active version was activated; `None` for the first version.
     #[serde(with = "crate::versioned::v2")]
     pub(crate) activated: Option<Activated>,
-    /// The revision at which access control was enabled.
+    /// The revision at which access control was enabled. `None` if it is off, and 0 while a restored cluster awaits its
+    /// first token.
     #[serde(with = "crate::versioned::v3")]
     pub(crate) access_since: Option<u64>,
     /// The latest restores, oldest first.
     #[serde(with = "crate::versioned::v4")]
     pub(crate) restores: Vec<Restore>,
-    /// The cluster was restored, and no operator has ended the recovery yet.
+    /// Whether a recovery is active: the cluster was restored, and no operator has ended the recovery yet.
     #[serde(with = "crate::versioned::v4")]
     pub(crate) recovering: bool,
     /// The latest corrections of wall time, oldest first.
@@ -51,7 +52,8 @@ pub(crate) struct Meta {
     /// The memory that each voter has for the state, by node.
     #[serde(with = "crate::versioned::v4")]
     pub(crate) memory_budgets: Vec<MemoryBudget>,
-    /// The latest recovery tokens, oldest first. Shared, since each savepoint copies this record.
+    /// The hashes of the most recently used recovery tokens, oldest first. The list is in an `Arc` because each
+    /// savepoint copies this record.
     #[serde(with = "crate::versioned::v4")]
     pub(crate) recovery_tokens: Option<Arc<[TokenHash]>>,
     /// The latest moves between spaces, oldest first.
@@ -60,10 +62,12 @@ pub(crate) struct Meta {
     /// The sequence numbers of the oldest replaced record and of the next one.
     #[serde(with = "crate::versioned::v6")]
     pub(crate) replaced: (u64, u64),
-    /// The changes after this revision keep the records that they replace.
+    /// The revision after which the history keeps the records that changes replace. `None` if it does not keep them
+    /// yet.
     #[serde(with = "crate::versioned::v6")]
     pub(crate) keeps_replaced_after: Option<u64>,
-    /// The end of the state that was restored last.
+    /// What is known about the last writes in the most recently restored backup. `None` if there was no restore, or
+    /// only before state version 7.
     #[serde(with = "crate::versioned::v7")]
     pub(crate) restored_tail: Option<Arc<RestoredTail>>,
 }
@@ -71,7 +75,7 @@ pub(crate) struct Meta {
 /// The limits on event retention. Events are dropped as soon as any limit is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EventRetentionLimits {
-    /// The maximum age, by the log clock.
+    /// The maximum age of an event, by the log clock.
     pub(crate) age_ms: u64,
     pub(crate) count: u64,
     pub(crate) bytes: u64,

@@ -42,7 +42,7 @@ pub(crate) type PoolId = u32;
 pub(crate) type AllocationId = u32;
 /// The id of a reconciliation scope's record.
 pub(crate) type ReconcileScopeId = u32;
-/// The id of a suspect's record.
+/// The id of a suspect's record. A suspect is a holder that a reconcile did not find among the live ones.
 pub(crate) type SuspectId = u32;
 
 /// The id of a class's record.
@@ -50,7 +50,7 @@ pub(crate) type ClassId = u32;
 /// The id of a token's or binding's record.
 pub(crate) type CredentialId = u32;
 
-/// The numbers of the tables, in pages and in the digest.
+/// The numeric ids of the tables, as used in page keys and in the digest.
 pub(crate) mod table {
     pub(crate) const META_TABLE_ID: u8 = 0;
     pub(crate) const TENANTS_TABLE_ID: u8 = 1;

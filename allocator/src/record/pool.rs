@@ -20,7 +20,7 @@ use super::{AllocationId, InternedStringId, PoolId, TenantId, seconds_to_ms};
 pub(crate) struct Pool {
     pub(crate) spec: Arc<PoolSpec>,
     pub(crate) tenant: TenantId,
-    /// Its name, interned for its events.
+    /// The pool's name as an interned string, which its events refer to.
     pub(crate) text: InternedStringId,
     pub(crate) space: Name,
     pub(crate) family: Family,
@@ -28,12 +28,12 @@ pub(crate) struct Pool {
     pub(crate) parent: Option<(PoolId, AllocationId)>,
     /// The nesting depth; 1 for a root.
     pub(crate) depth: u8,
-    /// Its CIDRs, in the order in which they were specified.
+    /// The pool's CIDRs, in the order in which they were specified.
     pub(crate) blocks: Vec<PoolBlock>,
     pub(crate) min_prefix_length: u8,
     pub(crate) max_prefix_length: u8,
     pub(crate) default_prefix_length: Option<u8>,
-    /// Wall time since which the pool has been draining.
+    /// The wall time since which the pool has been draining. `None` if it is not draining.
     pub(crate) draining_since_ms: Option<u64>,
     pub(crate) revision: u64,
     pub(crate) created_revision: u64,
@@ -41,60 +41,64 @@ pub(crate) struct Pool {
     pub(crate) updated_at_ms: u64,
     #[serde(with = "crate::versioned::v4")]
     pub(crate) closure: Closure,
-    /// The allocations of a child pool's other blocks, in the order of `blocks`.
+    /// For a child pool, the allocations in the parent of its second and later blocks, in the order of `blocks`.
     #[serde(with = "crate::versioned::v4")]
     pub(crate) further: Vec<AllocationId>,
-    /// The revision of the last change of the plan that affected it; 0 if there was none.
+    /// The revision of the last change of the address plan that affected the pool. 0 if there was none.
     #[serde(with = "crate::versioned::v4")]
     pub(crate) replanned_revision: u64,
-    /// How the gateways that the pool reserves differ from its own (invariant 22).
+    /// The exceptions to the rule that a pool reserves just its own gateways: other pools' gateways that it reserves,
+    /// and its own that a child pool reserves (invariant 22).
     #[serde(with = "crate::versioned::v5")]
     pub(crate) gateways: GatewayRolesByAddress,
-    /// The origins of its name and its aliases, except where that is the name itself with the pool's creation time.
+    /// For the pool's name and each alias, the first name and creation time of the pool that it came from. An entry is
+    /// omitted if it would repeat the name and this pool's creation time.
     #[serde(with = "crate::versioned::v5")]
     pub(crate) origins: BTreeMap<Name, PoolOrigin>,
     /// In a pool of single addresses: the next hops of its own or inherited routes, in order of address.
     #[serde(with = "crate::versioned::v6")]
     pub(crate) next_hops: Vec<Address>,
-    /// The addresses that have left its DHCP ranges, in order of address.
+    /// The addresses that were removed from the pool's DHCP ranges and are still reserved, in order of address.
     #[serde(with = "crate::versioned::v6")]
     pub(crate) former_dhcp_ranges: Vec<FormerDhcpRange>,
-    /// The record of its last write as a slice.
+    /// What the pool's last write as a `SliceConfig` stored with it. `None` if there was no such write.
     #[serde(with = "crate::versioned::v7")]
     pub(crate) slice: Option<Arc<SliceRecord>>,
 }
 
-/// Addresses that have left a DHCP range, and that clients may still lease.
+/// Addresses that were removed from a DHCP range. They stay reserved, because clients may still have DHCP leases on
+/// them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct FormerDhcpRange {
     pub(crate) range: Range,
-    /// When they are freed, by the log clock; `None` if an operator must reclaim them.
+    /// When the addresses are freed, by the log clock. `None` if an operator must reclaim them.
     pub(crate) reclaim_ms: Option<u64>,
 }
 
-/// Addresses of a pool that are gateways, except those of its own that it reserves itself.
+/// The gateway addresses that lie in a pool, each with its role. It omits the pool's own gateways that the pool
+/// reserves itself.
 pub(crate) type GatewayRolesByAddress = BTreeMap<Address, GatewayRole>;
 
 /// Why an address is among a pool's [`GatewayRolesByAddress`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum GatewayRole {
-    /// It is the gateway of another pool, or a next hop.
+    /// The address is the gateway of another pool, or the next hop of a route.
     Current,
-    /// It was the gateway of another pool.
+    /// The address was the gateway of another pool.
     Former,
-    /// It is the pool's own gateway, but lies in a child pool, which reserves it.
+    /// The address is the pool's own gateway, but lies in a child pool, which reserves it.
     InChild,
 }
 
 /// Whether a restore has closed a pool.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Closure {
-    /// It has always been open.
+    /// The pool has never been closed.
     #[default]
     Never,
-    /// It is closed, since that wall time.
+    /// The pool has been closed since the wall time `since_ms`.
     Closed { since_ms: u64 },
-    /// It was reopened at that time of the log clock, and in that revision.
+    /// The pool was closed, and was reopened in `revision`, at `at_ms` on the log clock.
     Reopened { at_ms: u64, revision: u64 },
 }
 
@@ -103,8 +107,8 @@ pub(crate) enum Closure {
 pub(crate) struct PoolBlock {
     pub(crate) cidr: Prefix,
     pub(crate) subnet: Prefix,
-    /// Whether this pool or an ancestor specified the subnet. That makes it a flat network, whose child pools share the
-    /// subnet.
+    /// Whether this pool or an ancestor specified the subnet explicitly. The block is then part of a flat network, in
+    /// which child pools share that subnet.
     pub(crate) flat: bool,
     /// The gateway setting of this pool or an ancestor.
     pub(crate) rule: Option<Gateway>,
@@ -113,7 +117,7 @@ pub(crate) struct PoolBlock {
 }
 
 impl PoolBlock {
-    /// Whether it is configured as a link, with a gateway or a subnet.
+    /// Whether the block is configured as a network link, that is, with a gateway or an explicit subnet.
     pub(crate) fn has_gateway_or_subnet(&self) -> bool {
         self.flat || self.rule.is_some_and(|rule| rule != Gateway::Off)
     }
@@ -133,13 +137,14 @@ pub(crate) struct Content {
     /// Since when the pool has been empty, by the log clock. Set only for a pool that is deleted when it stays empty.
     #[serde(with = "crate::versioned::v3")]
     pub(crate) empty_since_ms: Option<u64>,
-    /// Wall time of `revision`.
+    /// The wall time of the last change to the pool's allocations. `None` if that was before state version 6.
     #[serde(with = "crate::versioned::v6")]
     pub(crate) changed_at_ms: Option<u64>,
 }
 
 impl Pool {
-    /// The origin of its name or of one of its aliases.
+    /// Returns the first name and creation time of the pool that `name` came from. `name` is this pool's name or one of
+    /// its aliases.
     pub(crate) fn origin_for_name_or_alias(&self, name: &Name) -> PoolOrigin {
         self.origins
             .get(name)
@@ -166,7 +171,8 @@ impl Pool {
         }
     }
 
-    /// Wall time since which it is draining or closed. Both show the phase `Draining`, which released clients know.
+    /// The wall time since which the pool has been draining or closed, or `None` if it is neither. Both states appear
+    /// as the phase `Draining`, which older clients know.
     pub(crate) fn not_allocating_since_ms(&self) -> Option<u64> {
         self.draining_since_ms.or(self.closed_since_ms())
     }
@@ -183,12 +189,12 @@ impl Pool {
         Some(since_ms.saturating_add(seconds_to_ms(keep)))
     }
 
-    /// Whether the CNI plugin manages it. Before state version 6 only its label says so.
+    /// Whether the CNI plugin manages the pool. Before state version 6, only a label of the pool says so.
     pub(crate) fn is_of_cni_network(&self) -> bool {
         legacy::pool_manager(&self.spec) == Some(Manager::Cni)
     }
 
-    /// The addresses that DHCP clients may have leased: its current ranges, then the former ones.
+    /// The addresses that DHCP clients may have leased: the pool's current DHCP ranges, then its former ones.
     pub(crate) fn leased_ranges(&self) -> impl Iterator<Item = Range> {
         let current = self.spec.dhcp_ranges.iter().map(|it| it.range);
         current.chain(self.former_dhcp_ranges.iter().map(|it| it.range))
@@ -199,7 +205,8 @@ impl Pool {
         self.leased_ranges().find(|it| it.overlaps(block.into()))
     }
 
-    /// When the next of its former DHCP ranges is freed, by the log clock. Nothing is freed in a closed pool.
+    /// When the next of the pool's former DHCP ranges is freed, by the log clock. `None` if none has a deadline, or if
+    /// the pool is closed.
     pub(crate) fn next_reclaim_ms(&self) -> Option<u64> {
         let ends = self
             .former_dhcp_ranges
@@ -229,7 +236,7 @@ impl Pool {
         self.blocks.iter().any(|block| block.cidr == cidr)
     }
 
-    /// Whether the name stands for all of the pool: it is its own, or an alias of all its addresses.
+    /// Whether `name` refers to the whole pool: it is the pool's name, or an alias that covers all of the pool's CIDRs.
     pub(crate) fn has_name_or_full_alias(&self, name: &Name) -> bool {
         let covers_all = |alias: &Alias| self.blocks.iter().all(|block| alias.covers(block.cidr));
         self.spec.name == *name || self.spec.alias(name).is_some_and(covers_all)

@@ -8,12 +8,13 @@ use crate::types::Name;
 
 use super::{Allocation, Pool, PoolId};
 
-/// A record as it was until a revision. The ids in it are those of that time.
+/// An old version of a record, as it was until `revision`. The ids in it are those of that time, and may have been
+/// reused since.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Replaced {
-    /// The revision that replaced or removed it.
+    /// The revision that replaced or removed the record.
     pub(crate) revision: u64,
-    /// The serial number of its tenant, which is never reused.
+    /// The serial number of the record's tenant, which is never reused.
     pub(crate) tenant_serial: u64,
     pub(crate) record: ReplacedRecord,
 }

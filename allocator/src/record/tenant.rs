@@ -14,18 +14,18 @@ use super::InternedStringId;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tenant {
     pub(crate) spec: Arc<TenantSpec>,
-    /// A unique number that is never reused.
+    /// The tenant's serial number, which is unique and never reused.
     pub(crate) serial: u64,
-    /// Its name, interned for its events.
+    /// The tenant's name as an interned string, which its events refer to.
     pub(crate) text: InternedStringId,
     pub(crate) revision: u64,
     pub(crate) created_revision: u64,
     pub(crate) created_at_ms: u64,
     pub(crate) updated_at_ms: u64,
-    /// The reports of its hosts since the last restore.
+    /// The recovery reports of the tenant's CNI hosts since the last restore, by host name.
     #[serde(with = "crate::versioned::v4")]
     pub(crate) reports: Arc<BTreeMap<Name, HostReport>>,
-    /// The hosts that are asked for their addresses. Empty unless a roll call runs.
+    /// The hosts that a roll call asks to report their pods' addresses. Empty unless a roll call is in progress.
     #[serde(with = "crate::versioned::v6")]
     pub(crate) roll_call: Arc<Vec<Name>>,
 }

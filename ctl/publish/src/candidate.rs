@@ -1,4 +1,5 @@
-//! Replaces a file atomically. Beside a file `NAME`, `.NAME.new` is its candidate.
+//! Replaces a file atomically. The new content of a file `NAME` is first written to its *candidate*, `.NAME.new` in the
+//! same directory.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
@@ -10,11 +11,12 @@ use ctl_servers::source::to_bytes;
 
 use crate::error::FileError;
 
-/// The server runs as another user, so the umask does not apply.
+/// The mode of a new file. It ignores the umask, because the DNS or DHCP server reads the file as another user.
 const NEW_FILE_MODE: u32 = 0o644;
 const SYMLINKS_MAX: usize = 40;
 
-/// A file's new content on disk. It is removed unless it has replaced the file.
+/// A temporary file with a file's new content. Dropping the value removes the temporary file, unless `replace_file` has
+/// renamed it.
 #[derive(Debug)]
 pub(crate) struct CandidateFile {
     /// The file to replace, which is no symlink.
@@ -23,7 +25,8 @@ pub(crate) struct CandidateFile {
 }
 
 impl CandidateFile {
-    /// Writes and syncs the text, with the owner and mode of the file that it is to replace, or else of a private `access_from`.
+    /// Writes `text` to the candidate of `file`, and syncs it. The candidate gets the owner and mode of `file`. If
+    /// `file` does not exist, it gets those of `access_from`, unless that file is world-readable.
     pub(crate) fn write(
         file: &Path,
         text: &str,
@@ -35,13 +38,15 @@ impl CandidateFile {
             target,
         };
         let write = || {
-            // A crash can leave one behind. Creating it anew follows no link that the server's user has put there.
+            // Remove any candidate that a crash left behind. `create_new` then follows no symlink that the server's
+            // user has put at this path.
             fs::remove_file(&candidate.path).ok();
             let mut new = File::options()
                 .write(true)
                 .create_new(true)
                 .mode(0o600)
                 .open(&candidate.path)?;
+            // Follow only symlinks of root, of this process's user, or of the owner of the target's directory.
             // Otherwise the server's user could make root write anywhere.
             let trusted = [
                 0,
@@ -59,7 +64,7 @@ impl CandidateFile {
                 .filter(|it| it.mode() & 0o004 == 0);
             let model = candidate.target.metadata().ok().or(private);
             if let Some(model) = &model {
-                // Only root may give a file away. Other users can at least keep its group.
+                // Only root may change a file's owner, so other users fall back to setting only the group.
                 fchown(&new, Some(model.uid()), Some(model.gid()))
                     .or_else(|_| fchown(&new, None, Some(model.gid())))?;
             }
@@ -75,7 +80,8 @@ impl CandidateFile {
 
     pub(crate) fn replace_file(&self) -> Result<(), FileError> {
         fs::rename(&self.path, &self.target).map_err(FileError::io("replace", &self.target))?;
-        // After a power failure, an older file would lead to a serial that was already used.
+        // Sync the directory. Otherwise a power failure could bring back the older file, and the next run could reuse a
+        // zone serial.
         let synced = File::open(self.directory()).and_then(|directory| directory.sync_all());
         synced.map_err(FileError::io("sync", self.directory()))
     }
@@ -87,12 +93,12 @@ impl CandidateFile {
 
 impl Drop for CandidateFile {
     fn drop(&mut self) {
-        // It is already gone if it has replaced the file.
+        // Ignore the error: the candidate no longer exists if `replace_file` has renamed it.
         fs::remove_file(&self.path).ok();
     }
 }
 
-/// The path of a hidden file that belongs to a published one.
+/// Returns the path of the hidden file `.NAME.EXTENSION` next to the published file `NAME`, after following symlinks.
 pub(crate) fn companion_path(file: &Path, extension: &str) -> PathBuf {
     hidden_sibling_path(&follow_symlinks(file).0, extension)
 }
@@ -110,7 +116,8 @@ fn follow_symlinks(path: &Path) -> (PathBuf, Vec<u32>) {
     (path, owners)
 }
 
-/// The name is hidden, because some servers read every other file of a directory.
+/// Returns the path `.NAME.EXTENSION` next to the file `NAME`. The name starts with a dot, because some servers read
+/// all files of a directory except hidden ones.
 fn hidden_sibling_path(file: &Path, extension: &str) -> PathBuf {
     let mut name = OsString::from(".");
     name.push(file.file_name().unwrap_or_default());

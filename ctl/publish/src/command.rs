@@ -13,7 +13,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);
 /// How many of a failed command's last lines are shown.
 const SHOWN_LINES_MAX: usize = 10;
 
-/// A program with its arguments, or nothing to run.
+/// A `check` or `reload` command: a program with its arguments. An empty command runs nothing.
 #[derive(Debug)]
 pub(crate) struct HookCommand {
     words: Vec<HookArgument>,
@@ -26,14 +26,14 @@ enum HookArgument {
     Zone,
     File,
     Candidate,
-    /// The file and the candidate of each change.
+    /// The placeholder `{changes}`: two arguments for each changed file, its path and the path of its new content.
     Changes,
 }
 
-/// A file that a command is about.
+/// A file for which a `check` or `reload` command runs, with the values of the command's placeholders.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct HookTargetFile<'a> {
-    /// Empty if the file is no zone.
+    /// The name of the DNS zone in the file. Empty for a DHCP server's file.
     pub(crate) zone: &'a str,
     pub(crate) file: &'a Path,
     /// The file with the new content.
@@ -54,7 +54,7 @@ pub(crate) enum HookError {
     NotStarted(PathBuf, io::Error),
     #[error("{0} did not finish within {COMMAND_TIMEOUT:?}")]
     TimedOut(PathBuf),
-    /// `output` has its last lines, each after a line break.
+    /// The command exited with a failure. `output` has the last lines that it printed, each after a line break.
     #[error("{program} ended with {status}{output}")]
     Failed {
         program: PathBuf,
@@ -64,7 +64,7 @@ pub(crate) enum HookError {
 }
 
 impl HookCommand {
-    /// A command that runs in `directory`.
+    /// Parses the program and arguments of a command that will run in `directory`.
     pub(crate) fn parse(
         words: Vec<String>,
         directory: &Path,
@@ -98,7 +98,8 @@ impl HookCommand {
         self.words.is_empty()
     }
 
-    /// The groups of files for which the command runs once: each file alone if an argument names a single file, otherwise all.
+    /// Splits `files` into batches, for each of which the command runs once. Each file is its own batch if an argument
+    /// is `{zone}`, `{file}` or `{candidate}`. Otherwise all files form one batch.
     pub(crate) fn batches<'a, T>(&self, files: &'a [T]) -> impl Iterator<Item = &'a [T]> {
         let names_one = |word: &HookArgument| {
             matches!(
@@ -110,7 +111,8 @@ impl HookCommand {
         files.chunks(if is_per_file { 1 } else { files.len().max(1) })
     }
 
-    /// Runs the command for one batch. Returns its lines that start with `warning: `.
+    /// Runs the command for one batch of files. Returns its warnings: the rest of each printed line that starts with
+    /// `warning: `.
     pub(crate) async fn run(&self, batch: &[HookTargetFile<'_>]) -> Result<Vec<String>, HookError> {
         let mut words: Vec<OsString> = Vec::new();
         for word in &self.words {

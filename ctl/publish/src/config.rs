@@ -15,10 +15,10 @@ use crate::command::{HookCommand, InvalidHook};
 
 const DNS_PORT: u16 = 53;
 const TTL_SECONDS_DEFAULT: u32 = 300;
-/// RFC 2181 §8.
+/// The largest TTL that DNS allows (RFC 2181 §8).
 const TTL_SECONDS_MAX: u32 = (1 << 31) - 1;
 pub(crate) const LEASE_SECONDS_DEFAULT: u32 = 3_600;
-/// dnsmasq grants no shorter lease.
+/// The shortest DHCP lease time that an output may set. dnsmasq grants no shorter lease.
 const LEASE_SECONDS_MIN: u32 = 120;
 const REMOVED_PERCENT_MAX_DEFAULT: u8 = 50;
 
@@ -26,14 +26,14 @@ const REMOVED_PERCENT_MAX_DEFAULT: u8 = 50;
 #[derive(Debug)]
 pub(crate) struct PublishConfig {
     pub(crate) outputs: Vec<OutputConfig>,
-    /// The file to which a follower writes its metrics.
+    /// The file to which `ipamctl publish --follow` writes its metrics.
     pub(crate) metrics_file: Option<PathBuf>,
 }
 
-/// The files of one server, which are checked and replaced together.
+/// The settings of one *output*: the files of one DNS or DHCP server, which are checked and replaced together.
 #[derive(Debug)]
 pub(crate) struct OutputConfig {
-    /// What messages call it, such as `dns output 1`.
+    /// The output's name in messages, such as `dns output 1`.
     pub(crate) title: String,
     pub(crate) tenant: Name,
     pub(crate) space: Name,
@@ -45,15 +45,15 @@ pub(crate) struct OutputConfig {
     pub(crate) server: Option<ServerEndpoint>,
 }
 
-/// Where the running server can be asked.
+/// The address at which `publish` asks the running DNS or DHCP server whether it has loaded the files.
 #[derive(Debug)]
 pub(crate) enum ServerEndpoint {
     Dns(SocketAddr),
-    /// Its Unix control socket.
+    /// The path of Kea's Unix control socket.
     Kea(PathBuf),
 }
 
-/// What an output writes. All paths are absolute.
+/// The kind of server for which an output writes files, with the files' paths and settings. All paths are absolute.
 #[derive(Debug)]
 pub(crate) enum ServerFormat {
     Dns(Vec<ZoneConfig>),
@@ -64,7 +64,7 @@ pub(crate) enum ServerFormat {
 #[derive(Debug)]
 pub(crate) struct ZoneConfig {
     pub(crate) name: String,
-    /// The operator's records.
+    /// The file with the records that the operator maintains by hand.
     pub(crate) static_file: PathBuf,
     pub(crate) file: PathBuf,
     /// The file that the server read before the migration.
@@ -77,7 +77,7 @@ pub(crate) struct KeaConfig {
     pub(crate) static_file: Option<PathBuf>,
     pub(crate) file: PathBuf,
     pub(crate) original_file: Option<PathBuf>,
-    /// `None` leaves it to the static file.
+    /// The DHCP lease time. With `None`, the lease time in the static file applies, or else the default.
     pub(crate) lease_seconds: Option<u32>,
 }
 
@@ -86,7 +86,8 @@ pub(crate) struct DnsmasqConfig {
     pub(crate) file: PathBuf,
     pub(crate) options_file: PathBuf,
     pub(crate) lease_seconds: u32,
-    /// Off by default: dnsmasq 2.90 aborts on SIGHUP once it has served a host that sets a tag.
+    /// Whether a host gets its own pool's options through a dnsmasq tag, if they differ from its subnet's. Off by
+    /// default: dnsmasq 2.90 aborts on SIGHUP once it has served a host that sets a tag.
     pub(crate) has_host_tags: bool,
 }
 
@@ -109,7 +110,8 @@ struct ConfigFile {
     dnsmasq: Vec<RawOutputConfig>,
 }
 
-/// The keys of all three formats, since serde cannot both flatten a struct and refuse unknown keys.
+/// A `[[dns]]`, `[[kea]]` or `[[dnsmasq]]` table as written. One struct has the keys of all three, since serde cannot
+/// both flatten a struct and refuse unknown keys.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RawOutputConfig {
@@ -170,7 +172,7 @@ enum InvalidOutput {
     NoZones,
 }
 
-/// Reads the file at an absolute path.
+/// Reads and checks the configuration file. `path` must be absolute.
 pub(crate) fn load_publish_config(path: &Path) -> Result<PublishConfig, CliError> {
     let text = std::fs::read_to_string(path).map_err(|source| CliError::Local {
         what: format!("cannot read {}", path.display()),
@@ -362,7 +364,8 @@ impl OutputConfig {
         }
     }
 
-    /// What is known of it after a successful run.
+    /// How messages describe the output after a successful run: "up to date" if its server was asked to confirm that,
+    /// otherwise "written".
     pub(crate) fn success_word(&self) -> &'static str {
         if self.server.is_some() {
             "up to date"
@@ -373,7 +376,7 @@ impl OutputConfig {
 }
 
 impl ServerFormat {
-    /// The files that it writes.
+    /// The files that the output writes.
     pub(crate) fn generated_files(&self) -> Vec<&Path> {
         match self {
             Self::Dns(zones) => zones.iter().map(|zone| zone.file.as_path()).collect(),
@@ -382,7 +385,7 @@ impl ServerFormat {
         }
     }
 
-    /// The files that it reads.
+    /// The operator's static files, which the output reads.
     pub(crate) fn static_files(&self) -> Vec<&Path> {
         match self {
             Self::Dns(zones) => zones.iter().map(|zone| &*zone.static_file).collect(),
@@ -391,7 +394,7 @@ impl ServerFormat {
         }
     }
 
-    /// The original of each file that it writes.
+    /// The `original_file` of each file in `generated_files`, in the same order. `None` for a file without an original.
     pub(crate) fn original_files(&self) -> Vec<Option<&Path>> {
         match self {
             Self::Dns(zones) => zones

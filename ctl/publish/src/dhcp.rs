@@ -16,23 +16,23 @@ use crate::pool_options::{PoolOptions, as_ipv4};
 use crate::served::{ServedDhcp, rightful_holder};
 use crate::warning::{Severity, Warnings};
 
-/// No two overlap.
+/// The subnets of a DHCP server, by CIDR. No two subnets overlap.
 pub(crate) type DhcpSubnets<'a> = BTreeMap<Prefix, DhcpSubnet<'a>>;
-/// Addresses, and what their clients get.
+/// A range of addresses that a DHCP server leases, and the options that its clients get.
 type DynamicRange<'a> = (Range, Rc<PoolOptions<'a>>);
 
-/// One link. Several pools can share it.
+/// The DHCP ranges, fixed hosts and options of one network link. Several pools can share a subnet.
 #[derive(Debug)]
 pub(crate) struct DhcpSubnet<'a> {
-    /// The options of the first dynamic range, or else of the widest pool.
+    /// The subnet's default DHCP options: those of its first dynamic range, or else of its widest pool.
     pub(crate) options: Rc<PoolOptions<'a>>,
-    /// Those, and the options of its ranges and hosts.
+    /// The subnet's default DHCP options, and the options of each of its ranges and hosts.
     pub(crate) all_options: Vec<Rc<PoolOptions<'a>>>,
     /// The addresses that may be leased.
     ranges: Vec<DynamicRange<'a>>,
     /// The pools' DHCP ranges, including the claims in them.
     pub(crate) whole_ranges: Vec<DynamicRange<'a>>,
-    /// In the order of addresses. No two have the same MAC address.
+    /// The subnet's fixed hosts, in the order of their addresses. No two have the same MAC address.
     pub(crate) hosts: Vec<FixedHost<'a>>,
 }
 
@@ -46,7 +46,8 @@ pub(crate) struct FixedHost<'a> {
     pub(crate) claim: &'a InventoryHost,
 }
 
-/// The subnets that have a gateway, a host or a range, are served now, or are `declared` in a static file.
+/// Builds the DHCP subnets of the selected pools. A subnet is included if it has a gateway, a host or a range, is
+/// already `served`, or is `declared` in a static file.
 pub(crate) fn build_dhcp_subnets<'a>(
     selection: &InventorySelection<'a>,
     served: &ServedDhcp,
@@ -64,7 +65,8 @@ pub(crate) fn build_dhcp_subnets<'a>(
         let subnet = subnets
             .entry(cidr.subnet.0)
             .or_insert_with(|| DhcpSubnet::new(&options));
-        // A range can span adjacent CIDRs, which may be different subnets.
+        // Take only the part of each range that is in this CIDR. A range can span adjacent CIDRs, which may be
+        // different subnets.
         let inside = |range: &Range| range.intersection(cidr.cidr.0.into());
         let whole = pool.dhcp_ranges.iter().filter_map(inside);
         subnet
@@ -118,7 +120,8 @@ pub(crate) fn build_dhcp_subnets<'a>(
     subnets
 }
 
-/// A server finds a client's subnet by one address, so only one of two nested subnets can work. The side with more hosts stays.
+/// Removes either an outer subnet or the subnets nested in it, whichever side has fewer hosts and ranges. A DHCP server
+/// finds a client's subnet by one address, so only one of two nested subnets can work.
 fn remove_nested_subnets(subnets: &mut DhcpSubnets<'_>, warnings: &mut Warnings) {
     let mut weights: Vec<(Prefix, usize)> = (subnets.iter())
         .map(|(prefix, subnet)| (*prefix, subnet.hosts.len() + subnet.ranges.len()))
@@ -161,7 +164,7 @@ impl<'a> DhcpSubnet<'a> {
         self.hosts.is_empty() && self.ranges.is_empty()
     }
 
-    /// Its ranges, including the claims in them.
+    /// The addresses of the subnet's dynamic ranges, including the claimed addresses in them.
     pub(crate) fn dynamic_addresses(&self) -> Vec<Range> {
         Range::coalesce(
             self.whole_ranges
@@ -171,7 +174,8 @@ impl<'a> DhcpSubnet<'a> {
         )
     }
 
-    /// The fewest ranges, in order. They are not split at the `reserved` addresses, which the server leases to no other client.
+    /// Returns the subnet's leasable addresses as the fewest possible ranges, in order. The ranges are not split at the
+    /// `reserved` addresses, which the DHCP server leases to no other client.
     pub(crate) fn ranges_with(
         &self,
         reserved: impl Iterator<Item = Address>,
@@ -195,7 +199,7 @@ impl<'a> DhcpSubnet<'a> {
         .collect()
     }
 
-    /// The addresses of some ranges that must not be leased, although no fixed host has them.
+    /// Returns the addresses in `ranges` that must not be leased, although no fixed host has them.
     pub(crate) fn blocked_addresses(&self, ranges: impl Iterator<Item = Range>) -> Vec<Address> {
         let hosts = self.hosts.iter().map(|host| Range::single(host.address));
         let usable = hosts.chain(self.ranges.iter().map(|(it, _)| *it));
@@ -222,7 +226,8 @@ impl<'a> DhcpSubnet<'a> {
         if !cidr.subnet.0.contains(claim.block) {
             claim.leave_out(&LeftOut::OutsideSubnet, warnings);
         } else if claim.has_range_label && claim.is_reservation {
-            // ipamd does not know that this reservation is leased, so it lets a gateway into it.
+            // Warn if the gateway is in this reservation. ipamd does not know that DHCP clients lease the reservation's
+            // addresses, so it allows a gateway there.
             if let Some(gateway) = cidr.gateway.filter(|it| claim.block.contains_address(*it)) {
                 warnings.push(format!(
                     "pool {}: its gateway {gateway} is in the {DHCP_RANGE_LABEL} reservation {}, so a client may have leased it; choose another gateway, or end that lease and replace the reservation with a DHCP range",
@@ -256,7 +261,7 @@ impl<'a> DhcpSubnet<'a> {
     ) {
         let (subnet, pool) = (cidr.subnet.0, options.pool);
         if !range.first.is_ipv4() || !range.without([subnet.into()]).is_empty() {
-            // An IPv6 range is for a DHCPv6 server, which no output configures.
+            // An IPv6 range gets only a note: it is meant for a DHCPv6 server, which no output configures.
             let severity = if range.first.is_ipv4() {
                 Severity::Warning
             } else {
@@ -268,7 +273,7 @@ impl<'a> DhcpSubnet<'a> {
             ));
             return;
         }
-        // RFC 3021: a /31 has no network or broadcast address.
+        // Leave out the network and broadcast addresses, except in a /31, which has none (RFC 3021).
         let ends = [subnet.first(), subnet.last()]
             .into_iter()
             .filter(|_| subnet.length() < 31);

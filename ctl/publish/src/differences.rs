@@ -1,9 +1,10 @@
-//! Compares what is served with what will be: all records in a migration, and the effects of static entries in every run.
+//! Compares a server's present data with the data that would be published: all records in a migration, and the effects
+//! of static entries in every run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// The fields of each record, by a name such as `subnet 10.0.0.0/24, pool 10.0.0.64/26`.
+/// Maps each record's name, such as `subnet 10.0.0.0/24, pool 10.0.0.64/26`, to the record's fields and their values.
 pub(crate) type Records = BTreeMap<String, BTreeMap<String, String>>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -13,7 +14,7 @@ pub(crate) enum DifferenceKind {
     Added,
 }
 
-/// One line for each record that differs, in the order of their names.
+/// Returns the kind of difference and a line of text for each record that differs, in the order of the records' names.
 pub(crate) fn differences(before: &Records, after: &Records) -> Vec<(DifferenceKind, String)> {
     let whole = |fields: &BTreeMap<String, String>| {
         fields

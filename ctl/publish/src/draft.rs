@@ -1,4 +1,5 @@
-//! The new content of a file, and how it compares with the content on disk. All content is byte text (`ctl_servers::source`).
+//! The new content of a file, and how it compares with the content on disk. All content is *byte text*, in which each
+//! character stands for one byte of the file (`ctl_servers::source`).
 
 use std::fmt::{Arguments, Write};
 use std::path::{Path, PathBuf};
@@ -19,21 +20,21 @@ use crate::warning::Warnings;
 pub(crate) struct DraftRequest<'a> {
     pub(crate) selection: &'a InventorySelection<'a>,
     pub(crate) baseline: Option<&'a Baseline>,
-    /// Whether the server may lose what ipamd still has.
+    /// Whether `--force` was given, so that the files may lose hosts, ranges and subnets that ipamd still has.
     pub(crate) is_forced: bool,
-    /// The subnets whose changes the check refuses.
+    /// The subnets whose changes fail the `check` command, and which must therefore keep their old data.
     pub(crate) refused: Holds,
 }
 
-/// The files of an output.
+/// The new content of an output's files, and what was found while drafting them.
 #[derive(Debug)]
 pub(crate) struct OutputDraft<'a> {
     pub(crate) files: Vec<FileDraft<'a>>,
-    /// The subnets for which the files have what is on disk.
+    /// The subnets that keep the data which they have in the files on disk.
     pub(crate) holds: Holds,
     pub(crate) effects: Vec<StaticEffect>,
     pub(crate) withdrawals: Withdrawals,
-    /// The files that its static files include.
+    /// The files that the output's static files include.
     pub(crate) includes: Vec<PathBuf>,
 }
 
@@ -42,12 +43,14 @@ pub(crate) struct FileDraft<'a> {
     pub(crate) file: &'a Path,
     /// The content on disk; empty if there is none.
     pub(crate) previous: String,
-    /// The file whose owner and mode a new file gets, because it has the same credentials.
+    /// The static file whose owner and mode this file gets when it is first created, because both contain the same
+    /// credentials.
     pub(crate) access_from: Option<&'a Path>,
     pub(crate) zone: Option<ZoneTextAroundSerial<'a>>,
-    /// Whether its records count for the guard against removals.
+    /// Whether the limit on mass removals (`max_removed_percent`) applies to this file.
     pub(crate) has_removal_limit: bool,
-    /// The marker, and then one record in each line. A record's key ends at its first comma or tab.
+    /// The generated part of the file: a comment with `GENERATED_MARKER`, and then one record in each line. A record's
+    /// key ends at its first comma or tab.
     body: String,
 }
 
@@ -61,7 +64,7 @@ pub(crate) struct ZoneTextAroundSerial<'a> {
 }
 
 impl<'a> DraftRequest<'a> {
-    /// For a migration, which starts from the original files and not from published ones.
+    /// Creates the request for a migration, which starts from the original files and not from published ones.
     pub(crate) fn for_migration(selection: &'a InventorySelection<'a>) -> Self {
         Self {
             selection,
@@ -73,7 +76,7 @@ impl<'a> DraftRequest<'a> {
 }
 
 impl OutputDraft<'_> {
-    /// Whether each of its files is on disk from an earlier run.
+    /// Whether an earlier run has written each of the output's files.
     pub(crate) fn was_published(&self) -> bool {
         self.files
             .iter()
@@ -82,7 +85,7 @@ impl OutputDraft<'_> {
 }
 
 impl<'a> FileDraft<'a> {
-    /// A file without records.
+    /// Starts a draft without records, and reads the file's present content from disk.
     pub(crate) fn new(
         file: &'a Path,
         zone: Option<ZoneTextAroundSerial<'a>>,
@@ -102,13 +105,13 @@ impl<'a> FileDraft<'a> {
         self.body.write_fmt(text).expect("writing to memory");
     }
 
-    /// Removes its records.
+    /// Removes the drafted records, and keeps the marker line.
     pub(crate) fn clear(&mut self) {
         let records = generated_text(&self.body).map_or(0, str::len);
         self.body.truncate(self.body.len() - records);
     }
 
-    /// Replaces the comment sign before the marker.
+    /// Replaces the first character of the marker line, its `#` or `;`, with `text`.
     pub(crate) fn start_comment_with(&mut self, text: &str) {
         self.body.replace_range(..1, text);
     }
@@ -117,12 +120,12 @@ impl<'a> FileDraft<'a> {
         &self.body
     }
 
-    /// Empty if the file is no zone.
+    /// The name of the DNS zone in the file. Empty for a DHCP server's file.
     pub(crate) fn zone_name(&self) -> &'a str {
         self.zone.as_ref().map_or("", |zone| zone.name)
     }
 
-    /// The whole file.
+    /// Returns the whole text of the file. If the file is a zone, its SOA record gets `serial`.
     pub(crate) fn text_with_serial(&self, serial: u32) -> String {
         match &self.zone {
             Some(zone) => format!(
@@ -133,7 +136,8 @@ impl<'a> FileDraft<'a> {
         }
     }
 
-    /// The whole file, or `None` if the file on disk can stay. `served` is the server's serial, if it is known.
+    /// Returns the whole new text of the file, or `None` if the file on disk can stay. `served` is the zone serial that
+    /// the DNS server reports, if it is known.
     pub(crate) fn text_if_changed(
         &self,
         served: Option<u32>,
@@ -142,7 +146,8 @@ impl<'a> FileDraft<'a> {
         let Some(zone) = &self.zone else {
             return (self.body != self.previous).then(|| self.body.clone());
         };
-        // The static file's serial is a floor, for a zone whose secondaries already have a higher one than the time.
+        // The written serial must be above the static file's. That lets the operator raise the serial of a zone whose
+        // secondary servers already have one above the Unix time.
         let written = parse_soa_serial(&self.previous);
         if written >= served
             && written.is_some_and(|it| {
@@ -183,16 +188,17 @@ pub(crate) fn read_operator_file(path: &Path) -> Result<String, FileError> {
     }
 }
 
-/// The lines after the marker; `None` if something else wrote the file.
+/// Returns the lines after `GENERATED_MARKER`, or `None` if `ipamctl publish` did not write the file.
 pub(crate) fn generated_text(text: &str) -> Option<&str> {
     Some(text.split_once(GENERATED_MARKER)?.1)
 }
 
-/// The keys of a file's records; `None` if something else wrote the file.
+/// Returns the keys of a file's records, or `None` if `ipamctl publish` did not write the file.
 pub(crate) fn generated_record_keys(text: &str) -> Option<impl Iterator<Item = &str>> {
     let keys = generated_text(text)?
         .lines()
         .filter_map(|line| line.split([',', '\t']).next());
-    // Kea's brackets have lines of their own, and dnsmasq's placeholders are no hosts.
+    // Skip the lines that are not records: Kea's brackets, comments, and dnsmasq's placeholders, which only block an
+    // address.
     Some(keys.filter(|key| !key.starts_with(['[', ']', '#']) && !key.starts_with("id:")))
 }

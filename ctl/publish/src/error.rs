@@ -11,7 +11,7 @@ use ipam_types::name::Name;
 use crate::command::HookError;
 use crate::hold::Holds;
 
-/// Each message is complete, so none has a `source`.
+/// Why an output, or a part of it, is not published. Each message includes its cause, so no variant has a `source`.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PublishError {
     #[error("no pool of the space {0} is selected, so the files stay")]
@@ -32,7 +32,7 @@ pub(crate) enum PublishError {
     },
     #[error("{} with --strict, so the files stay; correct the cause, or use --accept", counted(*.0, "warning"))]
     Warnings(usize),
-    /// The only error after which the rest of the output is published.
+    /// Some subnets keep their old data. This is the only error after which the rest of the output is published.
     #[error("these addresses stay as they are served, and the others are published:{0}")]
     Held(Holds),
     #[error("the files stay, because these addresses have no published state to keep:{0}")]
@@ -48,7 +48,7 @@ pub(crate) enum PublishError {
 /// A file that cannot be read, understood or written.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FileError {
-    /// From a reader in `ctl_servers`, which names the file and the line.
+    /// The message of a reader in `ctl_servers`, which already names the file and the line.
     #[error("{0}")]
     Unreadable(String),
     #[error("{path}: {reason}")]
@@ -74,7 +74,7 @@ pub(crate) enum FileError {
     },
 }
 
-/// A server that does not load or serve a file.
+/// Why a DNS or DHCP server does not load or serve a published file.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ServerError {
     #[error(transparent)]

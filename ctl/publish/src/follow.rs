@@ -20,10 +20,12 @@ use crate::migrate::{self, MigrationError};
 use crate::mirror::InventoryMirror;
 use crate::publisher::{Policy, Publisher, note_error};
 
-/// How often a follower asks the cluster for its revision, looks for edited files, and repeats what has failed.
+/// How often `--follow` asks the cluster for its revision, looks for edited files, and retries the outputs that have
+/// failed.
 const POLL_AND_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
-/// The exit code of a refused credential. Only a new process reads a new one.
+/// The exit code for a refused credential. `--follow` exits on this error instead of retrying, because only a new
+/// process reads a new credential.
 const FORBIDDEN_EXIT_CODE: i32 = 3;
 
 /// How `ipamctl publish` runs.
@@ -160,7 +162,8 @@ async fn follow_tenant(
 ) -> Result<!, CliError> {
     let mut is_failing = false;
     loop {
-        // A new client, because the cluster may be a restored or new one, whose revisions are unrelated.
+        // Create a new client for each attempt, because the cluster may be a restored or new one, whose revisions are
+        // unrelated to the earlier ones.
         let mut mirror = InventoryMirror::new(context.settings.client()?, tenant.clone());
         let failure = match mirror.refresh().await {
             Ok(_) => {
@@ -201,7 +204,8 @@ async fn publish_changes(
             probe_at = Instant::now() + POLL_AND_RETRY_INTERVAL;
             publishers.iter_mut().for_each(Publisher::confirm_success);
             let statuses = publishers.iter().map(|it| (it.output, it.status));
-            // Publishing goes on. The stale file raises the alert.
+            // If the metrics file cannot be written, print the error once and keep publishing. The file's stale
+            // timestamps raise the alert.
             let failure = metrics.and_then(|it| it.update(statuses).err());
             if let Some(cause) = failure.as_ref().filter(|_| !is_metrics_file_failing) {
                 note(&format!("error: metrics_file: {cause}"));

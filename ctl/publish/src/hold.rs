@@ -1,4 +1,5 @@
-//! The subnets that stay as they are served because of a problem, while the others are published.
+//! Tracks the *held* subnets: those that keep their old data in the files because of a problem, while the other subnets
+//! are published.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,7 +13,7 @@ use crate::warning::listed;
 
 const SHOWN_MAX: usize = 50;
 
-/// The first problem of each subnet.
+/// The subnets that keep their old data in the files, each with the first reason that was found.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Holds(BTreeMap<Prefix, HoldReason>);
 
@@ -26,14 +27,14 @@ pub(crate) enum HoldReason {
     Unrecovered,
     #[error("{0}: {1}")]
     Static(Location, SubnetConflict),
-    /// With the output of the check.
+    /// The `check` command fails with the subnet's changes. The string has the command's error and output.
     #[error("the check fails with its changes: {0}")]
     Refused(String),
     #[error("the check fails for too many changes to try this one alone")]
     Unchecked,
 }
 
-/// Why the static subnets of Kea do not say what one of ipamd's subnets gets.
+/// Why the subnets in Kea's static file do not determine the settings of one of ipamd's subnets.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum SubnetConflict {
     #[error("subnet {0} is listed twice; remove one entry")]
@@ -101,7 +102,8 @@ impl fmt::Display for Holds {
     }
 }
 
-/// The widest of the subnets around a block. The two sides of a split or merge can only be held together.
+/// Returns the widest of `subnets` that contains `block`, or else `block` itself. The subnets before and after a split
+/// or merge can only be held together.
 pub(crate) fn widest_around(block: Prefix, subnets: &BTreeSet<Prefix>) -> Prefix {
     let around = successors(Some(block), |it| it.parent()).filter(|it| subnets.contains(it));
     around.last().unwrap_or(block)

@@ -1,6 +1,7 @@
 //! Checks new files, moves them into place and reloads their server.
 //!
-//! Beside a file `NAME`, `.NAME.reload` exists from before the rename until a reload has succeeded.
+//! The marker file `.NAME.reload` says that a reload of the file `NAME` is due. It is created before `NAME` is
+//! replaced, and removed when a reload has succeeded.
 
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -18,7 +19,8 @@ use crate::verify::send_kea_command;
 const LOCK_TIMEOUT: Duration = Duration::from_mins(3);
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Excludes other publishers of the same configuration file until the result is dropped.
+/// Locks the configuration file until the returned `File` is dropped, so that two `ipamctl publish` processes do not
+/// write at the same time.
 pub(crate) async fn lock_publish_config(config: &Path) -> Result<File, FileError> {
     let file = File::open(config).map_err(FileError::io("open", config))?;
     let deadline = Instant::now() + LOCK_TIMEOUT;
@@ -33,7 +35,8 @@ pub(crate) async fn lock_publish_config(config: &Path) -> Result<File, FileError
     }
 }
 
-/// Returns the check's warnings. Each of the `unchanged` files is checked as its own candidate.
+/// Runs the `check` command on the new content of the changed files, and on the `unchanged` files as they are on disk.
+/// Returns the command's warnings.
 pub(crate) async fn check_files(
     changes: &[(&FileDraft<'_>, CandidateFile)],
     unchanged: &[&FileDraft<'_>],
@@ -79,7 +82,8 @@ pub(crate) async fn reload_replaced_files(
     let due: Vec<HookTargetFile<'_>> = due.collect();
     let mut outcome = Ok(());
     for batch in output.reload.batches(&due) {
-        // One zone that the server does not know must not hold back the others.
+        // Go on after a failed reload: one zone that the server does not know must not keep the other zones from
+        // loading.
         if let Err(reason) = reload(output, batch).await {
             outcome = outcome.and(Err(PublishError::Reload(reason)));
             continue;
@@ -93,7 +97,8 @@ pub(crate) async fn reload_replaced_files(
 
 async fn reload(output: &OutputConfig, batch: &[HookTargetFile<'_>]) -> Result<(), ServerError> {
     match &output.server {
-        // Unlike SIGHUP, this reports errors, and does not kill a Kea that is still starting.
+        // Without a `reload` command, send `config-reload`. Unlike SIGHUP, that reports errors, and does not kill a Kea
+        // that is still starting.
         Some(ServerEndpoint::Kea(socket)) if output.reload.is_empty() => {
             send_kea_command(socket, "config-reload").await.map(drop)
         }

@@ -27,36 +27,39 @@ use crate::warning::Warnings;
 pub(crate) struct Inventory {
     pub(crate) pools: BTreeMap<String, InventoryPool>,
     pub(crate) hosts: BTreeMap<Name, InventoryHost>,
-    /// The pool and block of every claim. Events update it directly, so it is only for warnings.
+    /// The pool and block of every claim, by claim name. Watch events update this map without a linearizable read, so
+    /// it may be used only for warnings.
     pub(crate) claimed: BTreeMap<Name, (String, Prefix)>,
-    /// The cluster from which it was read; `None` if that is older than 0.6.0.
+    /// The ID of the cluster from which the inventory was read. `None` if the cluster's version is older than 0.6.0.
     pub(crate) cluster_id: Option<Hex128>,
 }
 
-/// What outputs need of a pool. It has no usage figures, so it stays equal while claims come and go outside its ranges.
+/// The settings of a pool that outputs need. The struct has no usage figures, so it stays equal while claims come and
+/// go outside the pool's DHCP ranges.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct InventoryPool {
     pub(crate) name: Name,
     pub(crate) cidrs: Vec<ResolvedCidr>,
     pub(crate) dhcp_ranges: Vec<Range>,
-    /// Its DHCP ranges without the claims and gateways in them.
+    /// The pool's DHCP ranges without the claims and gateways in them.
     pub(crate) leasable_ranges: Vec<Range>,
-    /// The addresses that have left its DHCP ranges, and are still reserved.
+    /// The addresses that have left the pool's DHCP ranges, and are still reserved.
     pub(crate) former_ranges: Vec<FormerRange>,
-    /// Its next hops and exclusions, which a labelled reservation may cover.
+    /// The next hops of the pool's routes, and its exclusions. They must not be leased, even if they lie in a
+    /// reservation with the label `dhcp-range`.
     pub(crate) never_leased: Vec<Range>,
     pub(crate) dns: Dns,
     pub(crate) routes: Vec<Route>,
     pub(crate) mtu: Option<u32>,
     pub(crate) space: Name,
-    /// Its parent, if that is in the same tenant.
+    /// The name of the parent pool. `None` if there is no parent in the same tenant.
     parent: Option<String>,
     labels: BTreeMap<String, String>,
     pub(crate) is_closed: bool,
     grace_seconds: u32,
     reclaim_policy: ReclaimPolicy,
     retention_seconds_max: u32,
-    /// When its settings were last edited.
+    /// When the pool's settings were last edited, in milliseconds since the Unix epoch.
     pub(crate) updated_at_ms: u64,
 }
 
@@ -71,16 +74,17 @@ pub(crate) struct FormerRange {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct InventoryHost {
     pub(crate) claim: Name,
-    /// The name of its pool, or `TENANT/NAME` for another tenant's pool, which no output selects.
+    /// The name of the claim's pool, or `TENANT/NAME` for another tenant's pool, which no output selects.
     pub(crate) pool: String,
     pub(crate) block: Prefix,
-    /// Its DNS name, or why the label is invalid.
+    /// The claim's DNS name, or why its label is invalid. `None` if the claim has no such label.
     pub(crate) name: Option<Result<String, String>>,
-    /// Its MAC address, or why the label is invalid.
+    /// The claim's MAC address, or why its label is invalid. `None` if the claim has no such label.
     pub(crate) mac: Option<Result<String, String>>,
     pub(crate) has_range_label: bool,
     pub(crate) is_reservation: bool,
-    /// When it last moved, was renamed or returned.
+    /// When the claim last moved, was renamed, or got its block back after a release. `None` if it still has its first
+    /// allocation.
     pub(crate) reallocated_at_ms: Option<u64>,
     allocated_at_ms: u64,
     generation: u64,
@@ -98,22 +102,22 @@ pub(crate) struct InventorySelection<'a> {
     pub(crate) space: &'a Name,
     pub(crate) pools: Vec<&'a InventoryPool>,
     pub(crate) hosts: Vec<HostWithPool<'a>>,
-    /// The other pools of the space.
+    /// The pools of the space that the output does not select.
     pub(crate) unselected_pools: Vec<&'a InventoryPool>,
     pub(crate) unselected_hosts: Vec<HostWithPool<'a>>,
 }
 
-/// Who has an address.
+/// Whether an address is claimed, free, or unavailable to new claims.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum AddressUse {
     Claimed(Holder),
-    /// A pool could give it to a new claim.
+    /// A pool could give the address to a new claim.
     Free,
     Unavailable,
 }
 
-/// What is known to identify a host.
+/// The host that has an address, identified by its claim name, DNS name and MAC address, as far as they are known.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Holder {
     pub(crate) claim: Option<Name>,
@@ -122,7 +126,8 @@ pub(crate) struct Holder {
 }
 
 impl Inventory {
-    /// Fails if no open pool is selected.
+    /// Returns the pools of the space that match the selector, with their hosts. Fails if no pool matches, or if all
+    /// matching pools are closed.
     pub(crate) fn select<'a>(
         &'a self,
         space: &'a Name,
@@ -153,7 +158,8 @@ impl Inventory {
             Some((host, pools[index.ok()?]))
         });
         let mut hosts: Vec<HostWithPool<'_>> = placed.collect();
-        // Claims are read one after the other, so the last and the next holder of a block can meet here.
+        // Keep only the newest claim of each block. Claims are read one after the other, so the inventory can have both
+        // the former and the new holder of a block.
         hosts.sort_by_cached_key(|(host, _)| (host.block, u64::MAX - host.generation));
         hosts.dedup_by_key(|(host, _)| host.block);
         hosts
@@ -165,11 +171,13 @@ impl Inventory {
         pool.is_some_and(|it| it.space == *space && self.pool_matches_selector(it, selector))
     }
 
-    /// A pool also has the labels of its ancestors, so that hosts stay selected when a child pool takes them in.
+    /// Whether the pool's labels match the selector. A pool also has the labels of its ancestors, so that hosts stay
+    /// selected when a new child pool takes them over.
     fn pool_matches_selector(&self, pool: &InventoryPool, selector: &PoolSelector) -> bool {
         let value_of = |key: &String| {
             let lineage = successors(Some(pool), |pool| self.pools.get(pool.parent.as_ref()?));
-            // The bound ends a cycle, which a list that was read during renames can contain.
+            // Limit the number of ancestors, because a pool list that was read during renames can contain a cycle of
+            // parents.
             let mut lineage = lineage.take(self.pools.len());
             lineage.find_map(|pool| pool.labels.get(key))
         };
@@ -194,7 +202,7 @@ impl Inventory {
         pool.is_some_and(|pool| pool.dhcp_ranges.iter().any(|it| it.overlaps(block)))
     }
 
-    /// Who has each of the addresses in a space.
+    /// Returns for each of the addresses whether it is claimed, free or unavailable in the space.
     pub(crate) fn address_uses(
         &self,
         space: &Name,
@@ -236,7 +244,8 @@ impl Inventory {
         );
     }
 
-    /// A claim that moves has its new block by then.
+    /// Removes a released claim from `claimed`, unless the claim has another block there. A claim that moves already
+    /// has its new block when the event for the release of its old block arrives.
     pub(crate) fn note_released(&mut self, claim: &Claim) {
         if self
             .claimed
@@ -247,7 +256,8 @@ impl Inventory {
         }
     }
 
-    /// Whether each host lies in the pool that it names. Otherwise the plan changed between two reads.
+    /// Whether each host's address lies in the pool that its claim names. If not, the address plan changed between the
+    /// reads of the claims and of the pools.
     pub(crate) fn is_consistent(&self) -> bool {
         let mut own = self.hosts.values().filter(|host| !host.is_in_shared_pool());
         own.all(|host| {
@@ -258,7 +268,8 @@ impl Inventory {
 }
 
 impl InventorySelection<'_> {
-    /// While there is one, a recovery has not ended, and hosts or pools may be missing.
+    /// Returns a selected pool that is closed, if any. While a pool is closed, a recovery has not ended, and hosts or
+    /// pools may be missing.
     pub(crate) fn closed_pool(&self) -> Option<&InventoryPool> {
         self.pools.iter().copied().find(|pool| pool.is_closed)
     }
@@ -295,7 +306,8 @@ impl AddressUse {
 }
 
 impl Holder {
-    /// An edit can change each of the three, so one that agrees is enough.
+    /// Whether the two holders have the same claim name, DNS name or MAC address. An edit can change any of the three,
+    /// so one match is enough.
     pub(crate) fn is_same_host(&self, other: &Self) -> bool {
         (self.claim.is_some() && self.claim == other.claim)
             || (self.name.is_some() && self.name == other.name)
@@ -372,14 +384,14 @@ impl InventoryPool {
         self.cidrs.iter().any(|it| range.overlaps(it.cidr.0.into()))
     }
 
-    /// The CIDR that contains the block.
+    /// The pool's CIDR that contains the block.
     pub(crate) fn cidr_containing(&self, block: Prefix) -> Option<&ResolvedCidr> {
         self.cidrs.iter().find(|one| one.cidr.0.contains(block))
     }
 }
 
 impl InventoryHost {
-    /// `None` if the claim has nothing to publish.
+    /// Parses the labels of a claim. Returns `None` if the claim has no label to publish.
     pub(crate) fn new(claim: &Claim) -> Option<Self> {
         let (labels, status) = (&claim.labels.0, &claim.status);
         let label = |key| labels.get(key).filter(|value| !value.is_empty());
@@ -406,7 +418,7 @@ impl InventoryHost {
         })
     }
 
-    /// Whether its block is from another tenant's pool.
+    /// Whether the claim's block is from another tenant's pool.
     pub(crate) fn is_in_shared_pool(&self) -> bool {
         self.pool.contains('/')
     }
@@ -417,7 +429,7 @@ impl InventoryHost {
         labels.filter_map(|it| it.as_ref()?.as_deref().ok())
     }
 
-    /// The record of that kind which its labels ask for, if they do.
+    /// Returns the claim's record of this kind, or `None` if the claim lacks a valid DNS name or MAC address for it.
     pub(crate) fn record(&self, kind: RecordKind) -> Option<HostRecord> {
         let label = match kind {
             RecordKind::Forward | RecordKind::Reverse => &self.name,
@@ -430,12 +442,13 @@ impl InventoryHost {
         })
     }
 
-    /// The older claim has the lower rank.
+    /// A key that sorts claims by age, the oldest first.
     pub(crate) fn age_rank(&self) -> (u64, u64) {
         (self.allocated_at_ms, self.generation)
     }
 
-    /// What a warning about a duplicate calls it.
+    /// Names this claim, such as "the older claim web", for the warning that `duplicate` has the same DNS name or MAC
+    /// address.
     pub(crate) fn describe_for(&self, duplicate: &Self) -> String {
         let kind = if self.age_rank() < duplicate.age_rank() {
             "older"
@@ -445,7 +458,8 @@ impl InventoryHost {
         format!("the {kind} claim {}", self.claim)
     }
 
-    /// The valid value of one of its labels, if the claim is a single address. Otherwise adds a warning.
+    /// Returns the value of one of the claim's labels, or `None` if the label is not set. If the value is invalid, or
+    /// the claim is not a single address, adds a warning and returns `None`.
     pub(crate) fn valid_label<'a>(
         &self,
         label: Option<&'a Result<String, String>>,
@@ -460,7 +474,7 @@ impl InventoryHost {
         None
     }
 
-    /// Warns that it is not published.
+    /// Adds the warning that the claim is not published.
     pub(crate) fn leave_out(&self, reason: &LeftOut<'_>, warnings: &mut Warnings) {
         warnings.push_at(
             reason.location(),
@@ -469,13 +483,14 @@ impl InventoryHost {
     }
 }
 
-/// A warning for each pool that can give a host's address to another host while clients still use it. Each host has the seconds of `what`.
+/// Returns a warning for each pool whose grace period is so short that a host's address can go to another host while
+/// clients still use it. `what` is "TTL" or "lease time", and each host comes with that time in seconds.
 pub(crate) fn short_grace_warnings<'a>(
     hosts: impl Iterator<Item = (&'a InventoryHost, &'a InventoryPool, u32)>,
     what: &str,
 ) -> Vec<String> {
     let mut shortest: BTreeMap<&Name, (u32, u32)> = BTreeMap::new();
-    // A reservation never has a grace period, so no setting would help it.
+    // Skip the reservations: they never have a grace period, so no setting would end the warning.
     for (host, pool, seconds) in hosts.filter(|(host, ..)| !host.is_reservation) {
         let grace = host.grace_seconds.unwrap_or(pool.grace_seconds);
         let kept = match host.reclaim_policy.unwrap_or(pool.reclaim_policy) {

@@ -1,4 +1,5 @@
-//! Finds the subnets whose changes a server's check refuses. It bisects them, and so needs to understand no message.
+//! Finds the subnets whose changes fail the `check` command. The search bisects the changed subnets, so it need not
+//! understand the command's messages.
 
 use ipam_types::prefix::Prefix;
 
@@ -12,10 +13,11 @@ use crate::install::check_files;
 use crate::render::render_output;
 use crate::warning::Warnings;
 
-/// Enough for two faulty subnets among 500 changed ones.
+/// The most checks that the bisection runs. This is enough to find two faulty subnets among 500 changed ones.
 const CHECKS_MAX: usize = 40;
 
-/// The holds with which the check passes; `None` if the fault is not in the `changed` subnets.
+/// Returns the subnets that must keep their old data for the `check` command to pass. Returns `None` if the fault is
+/// not in the `changed` subnets.
 pub(crate) async fn find_refused_subnets(
     output: &OutputConfig,
     request: &DraftRequest<'_>,

@@ -37,7 +37,7 @@ pub(crate) enum LeftOut<'a> {
 }
 
 impl LeftOut<'_> {
-    /// The static entry that is the cause.
+    /// The line of the static entry that keeps the host from being published, if a static entry is the cause.
     pub(crate) fn location(&self) -> Option<&Location> {
         match self {
             Self::StaticRecord(at, _)

@@ -2,15 +2,22 @@
 //!
 //! Invariants:
 //! 1. All published data comes from linearizable reads. A watch only says what to read again (`mirror`).
-//! 2. Users' text reaches a file only as a parsed address, MAC address or host name (`inventory`, `pool_options`), and never reaches a command.
-//! 3. A claim that a server would refuse is left out with a warning, so that it cannot block the other hosts (`dns`, `dhcp`).
+//! 2. Users' text reaches a file only as a parsed address, MAC address or host name (`inventory`, `pool_options`), and
+//!    never reaches a command.
+//! 3. A claim that a server would refuse is left out with a warning, so that it cannot block the other hosts (`dns`,
+//!    `dhcp`).
 //! 4. A file is replaced by a rename, after its check has passed. A reload that is due survives a crash (`install`).
-//! 5. If a subnet's data is in doubt, it stays as it is served (`hold`). If the doubt is about all, the files stay (`publisher`).
+//! 5. If a subnet's data is in doubt, the subnet is *held*: it keeps its old data (`hold`). If all data is in doubt,
+//!    the files stay unchanged (`publisher`).
 //! 6. A client gets what its claim says, or a warning says why not (`pool_options`, `kea`, `dnsmasq`).
-//! 7. Published records take precedence (`served`). An output is up to date only if its server says so (`verify`).
-//! 8. If an edit changes what a static entry does, a warning names the entry until it is corrected or accepted (`drift`).
-//! 9. If a served client loses a record or its address without a release, a warning names it for just as long (`continuity`).
-//! 10. A warning means that something is wrong now. Advice is a note, which is printed once and fails no run (`warning`).
+//! 7. If two claims have the same DNS name or MAC address, the claim that is already published keeps it (`served`). An
+//!    output is up to date only if its server says so (`verify`).
+//! 8. If an edit changes what a static entry does, a warning names the entry until it is corrected or accepted
+//!    (`drift`).
+//! 9. If a served client loses a record or its address without a release, a warning names the client until that is
+//!    corrected or accepted (`continuity`).
+//! 10. A warning means that something is wrong now. Advice is a note, which is printed once and fails no run
+//!     (`warning`).
 
 mod candidate;
 mod command;

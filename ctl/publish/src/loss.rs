@@ -28,22 +28,25 @@ pub(crate) enum RecordKind {
     FixedAddress,
 }
 
-/// The differences between the served files and a draft that can cost a client something. Held subnets have none.
+/// The differences between the served files and a draft that can cost a client its record or address. Subnets that keep
+/// their old data have no such differences.
 #[derive(Debug, Default)]
 pub(crate) struct Withdrawals {
     /// The served records that the draft lacks.
     pub(crate) records: Vec<HostRecord>,
     /// The addresses that leave the dynamic ranges, each with its longest lease time in seconds.
     pub(crate) ranges: Vec<(Range, u32)>,
-    /// The subnets of the draft. Without its subnet, a former range has no clients that a new host could collide with.
+    /// The subnets that remain in the draft. If a former DHCP range's subnet is gone too, the range has no clients that
+    /// a new host could collide with.
     pub(crate) remaining_subnets: BTreeSet<Prefix>,
     /// The withdrawn fixed addresses, of this run and earlier ones, that may still be leased and have no new host.
     pub(crate) former_leases: Vec<FormerLease>,
-    /// Whether Kea gets another id for some addresses than their leases have.
+    /// Whether the draft puts some addresses into a Kea subnet with another id than their DHCP leases have.
     pub(crate) changes_subnet_id: bool,
 }
 
-/// The part of the baseline that is about served clients. A baseline of 0.6.0 has none of these fields.
+/// The part of the baseline file that records what served clients have lost. A baseline that version 0.6.0 wrote has
+/// none of these fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct OpenLosses {
@@ -62,7 +65,8 @@ pub(crate) struct OpenLosses {
 pub(crate) struct UnservedClaim {
     /// The record that was served last.
     pub(crate) lost: HostRecord,
-    /// The record that the claim asked for in the last run. It identifies the claim, whose name can change.
+    /// The record that the claim's address and labels asked for in the last run. The record identifies the claim, whose
+    /// name can change.
     pub(crate) wanted: HostRecord,
 }
 
@@ -72,7 +76,8 @@ pub(crate) struct UnrestoredHost {
     pub(crate) lost: HostRecord,
     /// The host name of a fixed address, if it had one.
     pub(crate) host_name: Option<String>,
-    /// The addresses at which the restored cluster has the record's label. The warning ends when an edit adds another.
+    /// The addresses of the restored cluster's claims that have the record's DNS name or MAC address. The warning ends
+    /// when an edit gives that label to a claim with another address.
     pub(crate) restored_at: Vec<Address>,
 }
 
@@ -85,7 +90,8 @@ pub(crate) struct LeasedRange {
     pub(crate) lease_seconds: u32,
     /// Whether a restore, and not an edit, has removed the range.
     pub(crate) is_unrestored: bool,
-    /// How long ipamd reserves the addresses after `left_at_ms`, if that is too short. ipamd forgets it when it frees them.
+    /// How long ipamd reserves the addresses after `left_at_ms`, or `None` if that is long enough. The baseline stores
+    /// this time, because ipamd forgets it when it frees the addresses.
     pub(crate) short_grace_seconds: Option<u64>,
 }
 

@@ -1,6 +1,8 @@
-//! Writes the state of a follower's outputs to a file that the textfile collector of Prometheus's node exporter reads.
+//! Writes the metrics of `ipamctl publish --follow` to a file that the textfile collector of Prometheus's node exporter
+//! reads.
 //!
-//! A file needs no port or credential. It also outlives the follower, so its timestamps show that the follower has stopped.
+//! A file needs no port or credential. It also outlives the process, so its timestamps show that the process has
+//! stopped.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -18,8 +20,8 @@ use crate::error::FileError;
 pub(crate) struct OutputStatus {
     pub(crate) warnings: u64,
     pub(crate) held_subnets: u64,
-    /// When the output's files last agreed with ipamd, apart from held subnets, in seconds since the Unix epoch. 0 if they have
-    /// not since the follower started.
+    /// When the output's files last agreed with ipamd, apart from held subnets, in seconds since the Unix epoch. 0 if
+    /// they have not agreed since the process started.
     pub(crate) last_success_seconds: u64,
 }
 
@@ -44,12 +46,12 @@ const GAUGES: [Gauge; 3] = [
     ),
 ];
 
-/// The file that the followers of all tenants share.
+/// The metrics file, which the `--follow` tasks of all tenants share.
 #[derive(Debug)]
 pub(crate) struct MetricsFile {
     path: PathBuf,
     config: PathBuf,
-    /// The status of each output, by its labels.
+    /// The status of each output, by the output's Prometheus labels.
     statuses: RefCell<BTreeMap<String, OutputStatus>>,
 }
 
@@ -79,7 +81,8 @@ impl MetricsFile {
         CandidateFile::write(&self.path, &from_bytes(text.as_bytes()), None)?.replace_file()
     }
 
-    /// The path of the configuration keeps the series of two followers on one host apart.
+    /// Returns the Prometheus labels of an output. The label `config` keeps the series of two `ipamctl publish`
+    /// processes on one host apart.
     fn labels(&self, output: &OutputConfig) -> String {
         let config = self.config.display().to_string();
         let config = config

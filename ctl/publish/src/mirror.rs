@@ -1,7 +1,8 @@
-//! Keeps the inventory of one tenant current.
+//! Keeps a local copy of one tenant's pools and hosts (the inventory) current.
 //!
-//! Events are only hints about what to read again, so a node that lags can delay a change but never undo one. A list is no
-//! snapshot: it can miss a claim that is renamed meanwhile. So the mirror also waits for the events from the time of a read.
+//! Events are only hints about what to read again, so a node that lags can delay a change but never undo one. A paged
+//! list is not a snapshot: it can miss a claim that is renamed meanwhile. So the mirror also waits for the events of
+//! the changes that happened during a read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -19,11 +20,13 @@ use crate::inventory::{Inventory, InventoryHost, InventoryPool};
 
 /// After the first event, further events are gathered for this long.
 const DEBOUNCE_TIME: Duration = Duration::from_millis(100);
-/// How long the events from the time of a read may take to arrive. Other tenants' revisions bring none.
+/// How long the mirror waits for the events of the changes that happened during a read. The wait needs a limit, because
+/// a revision that changed only another tenant brings no event.
 const WATCH_CATCH_UP_TIMEOUT: Duration = Duration::from_millis(300);
-/// With more changed claims, all claims are listed.
+/// The most changed claims that are read one by one. If more have changed, all claims are listed again.
 const SINGLE_READS_MAX: usize = 500;
-/// Under constant change, a consistent inventory is published after this many rounds of reads.
+/// The number of rounds of reads after which `refresh` returns a consistent inventory, even if further changes keep
+/// arriving.
 const REFRESH_ROUNDS_MAX: u32 = 3;
 
 #[derive(Debug)]
@@ -37,12 +40,12 @@ pub(crate) struct InventoryMirror {
     seen_revision: u64,
     /// A new watch starts after this revision. The last event's own revision may have further events.
     resume_revision: u64,
-    /// The revision before the pools were last read.
+    /// The cluster's revision just before the pools were last read. `None` if the pools must be read again.
     pools_revision: Option<u64>,
     stale: StaleObjects,
 }
 
-/// What must be read again.
+/// The pools and claims that must be read from the cluster again.
 #[derive(Debug, Default)]
 struct StaleObjects {
     everything: bool,
@@ -57,7 +60,8 @@ impl StaleObjects {
 }
 
 impl InventoryMirror {
-    /// An empty mirror. The client's reads must be linearizable. After an error, the mirror must be dropped.
+    /// Creates an empty mirror. The client's reads must be linearizable. After any method returns an error, the mirror
+    /// must be dropped.
     pub(crate) fn new(client: Client, tenant: Name) -> Self {
         Self {
             client,
@@ -84,7 +88,8 @@ impl InventoryMirror {
             .await
     }
 
-    /// Reads what is stale, and returns whether the inventory changed. It asks the cluster even if nothing is stale.
+    /// Reads the stale pools and claims, and returns whether the inventory changed. Asks the cluster for its revision
+    /// even if nothing is stale.
     pub(crate) async fn refresh(&mut self) -> Result<bool, CliError> {
         let mut has_changed = false;
         for round in 1.. {
@@ -101,7 +106,8 @@ impl InventoryMirror {
                 }
             }
             let revision = self.read_revision().await?;
-            // Any revision can change the pools: they inherit from other tenants' pools, which the watch does not cover.
+            // Read the pools after every new revision, even without an event: they inherit settings from other tenants'
+            // pools, which the watch does not cover.
             if self.pools_revision.replace(revision) != Some(revision) {
                 let pools = self.read_pools().await?;
                 self.stale.everything |= !stale.everything && self.has_new_pool_around_host(&pools);
@@ -110,7 +116,8 @@ impl InventoryMirror {
             }
             let is_snapshot = stale.everything && revision == self.seen_revision;
             let is_consistent = !has_changed || is_snapshot || self.inventory.is_consistent();
-            // A lower revision is from another cluster.
+            // Read everything again if the inventory is inconsistent, or if the revision has gone back, which means
+            // that this is another cluster.
             self.stale.everything |= !is_consistent || revision < self.seen_revision;
             if may_lack_hosts {
                 let is_caught_up = |this: &Self| this.seen_revision >= revision;
@@ -124,7 +131,8 @@ impl InventoryMirror {
         Ok(has_changed)
     }
 
-    /// Like `receive`, and then also notes the events that follow closely. A rename, for one, is a release and an allocation.
+    /// Like `receive`, and then also records the events that follow closely. One change can have several events: a
+    /// rename is a release and an allocation.
     async fn receive_debounced(
         &mut self,
         deadline: Instant,
@@ -135,14 +143,16 @@ impl InventoryMirror {
             .await
     }
 
-    /// Notes events until `is_done`, the deadline, or an event after which everything is read again.
+    /// Records watch events until `is_done` returns true, the deadline passes, or an event requires reading everything
+    /// again.
     async fn receive(
         &mut self,
         deadline: Instant,
         is_done: impl Fn(&Self) -> bool,
     ) -> Result<(), CliError> {
         while !self.stale.everything && !is_done(self) && Instant::now() < deadline {
-            // A node without a quorum keeps its watches open but fails reads, so the watch follows the reads.
+            // Reopen the watch if the client's reads have moved to another endpoint. A node without a quorum fails
+            // reads, but keeps its watches open.
             let endpoint = self.client.endpoint_answering();
             self.watch.take_if(|(_, opened_at)| opened_at != endpoint);
             let (watch, _) = self.watch.get_or_insert_with(|| {
@@ -162,7 +172,8 @@ impl InventoryMirror {
         let is_whole_revision = event.kind == Type::Bookmark;
         self.seen_revision = event.revision;
         self.resume_revision = event.revision.saturating_sub(u64::from(!is_whole_revision));
-        // Such a claim changes its pool's leasable ranges without an event of the pool.
+        // Read the pools again after an event of a claim in a DHCP range. That claim changes its pool's leasable
+        // ranges, but the pool gets no event.
         if let Some(WatchObject::Claim(claim)) = &event.object {
             self.stale.pools |= self.inventory.is_in_dhcp_range(claim);
             match event.kind {
@@ -194,7 +205,8 @@ impl InventoryMirror {
                 }
                 self.stale.everything |= self.stale.claims.len() > SINGLE_READS_MAX;
             }
-            // A change of the plan gives its claims no events, and a newer server has events that this client does not know.
+            // Read everything again after any other event. A change of the address plan gives its claims no events, and
+            // a newer server has events that this client does not know.
             _ => self.stale.everything = true,
         }
     }
@@ -222,7 +234,7 @@ impl InventoryMirror {
         Ok(())
     }
 
-    /// Returns whether the host changed.
+    /// Reads one claim from the cluster, and returns whether its entry in the inventory's hosts changed.
     async fn read_claim(&mut self, name: Name) -> Result<bool, CliError> {
         let host = match self.client.claim_show(&self.tenant, &name).await {
             Ok(answer) => InventoryHost::new(&answer.body),
@@ -255,7 +267,7 @@ impl InventoryMirror {
         Ok(pools.map(|pool| (pool.name.to_string(), pool)).collect())
     }
 
-    /// Whether a new pool may have taken in hosts of another pool.
+    /// Whether `pools` has a new pool that contains a host of another pool, and so may have taken that host over.
     fn has_new_pool_around_host(&self, pools: &BTreeMap<String, InventoryPool>) -> bool {
         let Inventory {
             pools: known,

@@ -10,20 +10,22 @@ use ipam_types::prefix::{Address, Prefix};
 
 use crate::inventory::InventoryPool;
 
-/// dnsmasq does not split a longer option (RFC 3396), and few clients would join it.
+/// The most bytes in one DHCP option. dnsmasq does not split a longer option (RFC 3396), and few clients would join the
+/// parts.
 const OPTION_BYTES_MAX: usize = 255;
-/// A client need not accept more than 312 bytes of options (RFC 2131 §2), and the server adds its own.
+/// The total size of a pool's DHCP options above which `publish` warns. A client need not accept more than 312 bytes of
+/// options (RFC 2131 §2), and the server adds its own.
 const ALL_OPTIONS_BYTES_SAFE: usize = 200;
 const MAIN_TABLE: u32 = 254;
 
-/// What the clients in one IPv4 CIDR of a pool get.
+/// The DHCP options that the clients in one IPv4 CIDR of a pool get.
 #[derive(Debug)]
 pub(crate) struct PoolOptions<'a> {
     pub(crate) pool: &'a InventoryPool,
     pub(crate) values: DhcpOptions,
-    /// How that falls short of the pool's settings.
+    /// Warnings about the pool's settings that DHCP clients will not get, or may not get.
     pub(crate) warnings: Vec<String>,
-    /// The settings that only IPv6 clients can use.
+    /// Notes about the pool's settings that only IPv6 clients can use.
     pub(crate) notes: Vec<String>,
 }
 
@@ -59,7 +61,8 @@ impl<'a> PoolOptions<'a> {
             .partition(|item| !item.contains(',') && code.parse_list(item).is_some());
         for item in invalid {
             let text = format!("DHCPv4 cannot express {item:?} in {}", code.name());
-            // Both pools of a dual-stack network may have the same name servers.
+            // An IPv6 address gets only a note, because both pools of a dual-stack network may have the same name
+            // servers.
             if item.parse::<Ipv6Addr>().is_ok() {
                 self.notes.push(format!("pool {}: {text}", self.pool.name));
             } else {
@@ -74,7 +77,8 @@ impl<'a> PoolOptions<'a> {
     fn add_routes(&mut self, gateway: Option<Ipv4Addr>) {
         let mut routes = Vec::new();
         for route in &self.pool.routes {
-            // Both pools of a dual-stack network may have the same list.
+            // Skip IPv6 routes without a warning, because both pools of a dual-stack network may have the same list of
+            // routes.
             let Some(destination) = route
                 .dst
                 .parse()
@@ -99,7 +103,8 @@ impl<'a> PoolOptions<'a> {
         if routes.is_empty() {
             return;
         }
-        // RFC 3442: the client ignores the router option.
+        // Add a default route through the gateway unless the pool has one, because a client that gets routes ignores
+        // the router option (RFC 3442).
         if routes
             .iter()
             .all(|(destination, _)| destination.length() > 0)

@@ -27,20 +27,22 @@ use crate::removals::RemovalGuard;
 use crate::render::{changed_subnets, render_output};
 use crate::warning::{Warning, Warnings};
 
-/// The most new warnings, or notes, that are printed at once. Those about static entries do not count.
+/// The most new warnings, or notes, that are printed at once. Warnings and notes about static entries are always
+/// printed, and do not count.
 const WARNINGS_SHOWN_MAX: usize = 50;
 /// How long a server may take to load new files.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same for a repeated attempt, which must not hold up the other outputs.
+/// How long a server may take to load the files when an attempt is repeated. The limit is short, because retries must
+/// not hold up the other outputs.
 const REPEATED_LOAD_TIMEOUT: Duration = Duration::from_secs(1);
 const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The operator's decisions for one run.
+/// The operator's flags for one run: `--force`, `--strict` and `--accept`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// Remove anything, and replace files that something else wrote.
+    /// Whether any records may be removed, and files that `ipamctl publish` did not write may be replaced.
     pub is_forced: bool,
-    /// Keep the files of an output that has a warning, and fail.
+    /// Whether a warning makes an output fail, and leaves its files unchanged.
     pub is_strict: bool,
     /// The warnings that contain one of these texts are intended, and are not repeated.
     pub accept: Vec<String>,
@@ -55,18 +57,20 @@ pub(crate) struct Publisher<'a> {
     /// Prints a line.
     note: &'a dyn Fn(&str),
     removals: RemovalGuard,
-    /// The files that its static files include.
+    /// The files that the output's static files include.
     includes: Vec<PathBuf>,
-    /// Who had the addresses in its static files at the last attempt.
+    /// Who had each address that the output's static entries refer to, at the last attempt to publish.
     static_addresses: BTreeMap<Address, AddressUse>,
-    /// The modification times of the files that it read at the last attempt.
+    /// The modification times of the output's generated, baseline, static and included files, at the last attempt to
+    /// publish.
     modified_times: Vec<Option<SystemTime>>,
     warnings: BTreeSet<String>,
-    /// The warnings that the policy has accepted.
+    /// The warnings that `--accept` has matched.
     pub(crate) accepted: Vec<String>,
-    /// Why the last attempt failed.
+    /// Why the last attempt to publish failed. `None` if it did not fail.
     error: Option<PublishError>,
-    /// When a warning can end without any edit that this publisher sees, as when the leases of a former range end.
+    /// The time at which to publish again although nothing has changed, because a warning can end by itself, as when
+    /// the DHCP leases of a former range end.
     review_at_ms: Option<u64>,
     pub(crate) status: OutputStatus,
 }
@@ -120,9 +124,10 @@ impl<'a> Publisher<'a> {
             || self.static_addresses != inventory.address_uses(&self.output.space, &addresses)
     }
 
-    /// Brings the files up to date, or prints why it cannot.
+    /// Brings the output's files up to date, or prints why that failed.
     pub(crate) async fn publish(&mut self, inventory: &Inventory) {
-        // Taken first, so that an edit during the attempt is noticed. Its own writes cost one more comparison.
+        // Read the modification times first, so that an edit during the attempt is noticed. The attempt's own writes
+        // therefore cause one more attempt.
         self.modified_times = self.read_modified_times();
         let (title, mut warnings) = (&self.output.title, Warnings::default());
         let error = self.try_publish(inventory, &mut warnings).await.err();
@@ -143,7 +148,8 @@ impl<'a> Publisher<'a> {
         self.error = error;
     }
 
-    /// Records that the inventory of the last attempt is still the cluster's, so that a successful attempt still holds.
+    /// Sets the time of the last success to now, unless the last attempt failed. Call this when the cluster has not
+    /// changed since that attempt.
     pub(crate) fn confirm_success(&mut self) {
         if !self.removals.is_failing {
             self.status.last_success_seconds = clock::now_ms() / 1_000;
@@ -248,7 +254,8 @@ impl<'a> Publisher<'a> {
         review
     }
 
-    /// Replaces the changed files, if all of them pass the check. With `checks_all`, the unchanged files are checked too.
+    /// Replaces the changed files, if all of them pass the `check` command. If `checks_all` is true, the unchanged
+    /// files are checked too.
     async fn install(
         &mut self,
         draft: &OutputDraft<'_>,
@@ -328,7 +335,8 @@ impl<'a> Publisher<'a> {
         Ok(())
     }
 
-    /// Notes what `needs_republish` must look at. A claim without labels is no host, but a static entry can have its address.
+    /// Records the addresses and included files that `needs_republish` must watch. The addresses matter because a claim
+    /// without labels is not among the hosts, but a static entry can refer to its address.
     fn watch_inputs(&mut self, draft: &OutputDraft<'_>, inventory: &Inventory) {
         let addresses = draft.effects.iter().filter_map(|it| match it.effect {
             Effect::Address { address, .. } => Some(address),
@@ -366,7 +374,7 @@ impl<'a> Publisher<'a> {
     fn read_modified_times(&self) -> Vec<Option<SystemTime>> {
         let format = &self.output.format;
         let files = format.generated_files();
-        // Another run changes the baseline when it accepts a warning.
+        // Include the baseline file, because another process changes it when it accepts a warning.
         let baseline = Baseline::path(&files);
         let paths = files
             .into_iter()

@@ -1,4 +1,4 @@
-//! Refuses to replace a file that something else wrote, or to remove most of a file's records.
+//! Refuses to replace a file that `ipamctl publish` did not write, or to remove most of a file's records.
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::PathBuf;
@@ -9,15 +9,17 @@ use tokio::time::Instant;
 use crate::draft::{FileDraft, generated_record_keys};
 use crate::error::PublishError;
 
-/// This many records may always go, or the last hosts of a small zone could not be released.
+/// The number of records that a file may always lose at once. Without this allowance, the last hosts of a small zone
+/// could not be released.
 const REMOVALS_ALWAYS_ALLOWED: usize = 3;
-/// A follower sees a mass removal in small steps, so it compares with the most records that a file had in this time.
+/// How long a file's highest record count is remembered. `--follow` sees a mass removal in small steps, so it counts
+/// removals from that peak.
 const PEAK_COUNT_WINDOW: Duration = Duration::from_mins(1);
 
 #[derive(Debug)]
 pub(crate) struct RemovalGuard {
     removed_percent_max: u8,
-    /// While the output fails, a peak does not expire.
+    /// Whether the output's last attempt failed. While it fails, the peak record counts do not expire.
     pub(crate) is_failing: bool,
     peaks: BTreeMap<PathBuf, PeakRecordCount>,
 }
@@ -27,7 +29,8 @@ pub(crate) struct RemovalGuard {
 struct PeakRecordCount {
     count: usize,
     at: Instant,
-    /// The counts that the file can have after the last attempt. With another, someone has forced a removal.
+    /// The record counts that the file can have after the last attempt. Any other count means that someone has forced a
+    /// removal, so the peak no longer applies.
     expected_counts: [usize; 2],
 }
 

@@ -33,7 +33,8 @@ pub(crate) fn render_output<'a>(
         }
         ServerFormat::Dnsmasq(config) => dnsmasq::render_dnsmasq_files(config, request, warnings)?,
     };
-    // The server may still serve those subnets from a file that was deleted.
+    // Fail if subnets must keep their old data but a published file is missing. The server may still serve those
+    // subnets from a file that was deleted.
     if !draft.holds.is_empty() && !draft.was_published() {
         return Err(PublishError::NothingToHold(draft.holds));
     }
@@ -57,7 +58,8 @@ pub(crate) fn served_host_names<'a>(
     }
 }
 
-/// The subnets that a draft changes, and that could be held instead.
+/// The subnets (in DNS, the addresses) that a draft changes, and that could keep their old data instead. Empty if a
+/// file has not been published yet.
 pub(crate) fn changed_subnets(output: &OutputConfig, draft: &OutputDraft<'_>) -> Vec<Prefix> {
     if !draft.was_published() {
         return Vec::new();

@@ -23,13 +23,15 @@ pub(crate) struct ServedDhcp {
     pub(crate) hosts: BTreeMap<Address, String>,
 }
 
-/// Which of two claims gets a name or MAC address that is served with these addresses.
+/// Chooses which of two claims with the same DNS name or MAC address gets published. `served` has the addresses with
+/// which that name or MAC address is published now.
 pub(crate) fn rightful_holder<'a>(
     rivals: [&'a InventoryHost; 2],
     served: &[Address],
 ) -> &'a InventoryHost {
     std::cmp::min_by_key(rivals[0], rivals[1], |host| {
-        // If neither has a served address, the holder may have moved since.
+        // If neither claim has a served address, prefer the claim that moved last: the published claim may have moved
+        // since the files were written.
         let moved_at = host.reallocated_at_ms.filter(|_| !served.is_empty());
         (
             !served.contains(&host.block.first()),
@@ -40,7 +42,8 @@ pub(crate) fn rightful_holder<'a>(
 }
 
 impl ServedDhcp {
-    /// The subnets that must not become those of `next`, starting with the `conflicts` of a static file.
+    /// Returns the subnets that must keep their served data instead of changing to `next`. These include the
+    /// `conflicts` that were found in a static file.
     pub(crate) fn holds(&self, next: &Self, conflicts: Holds, request: &DraftRequest<'_>) -> Holds {
         let mut subnets = &self.subnets | &next.subnets;
         let mut found = unrecovered(&subnets, request.selection);
@@ -76,7 +79,8 @@ impl ServedDhcp {
         let mut subnets = BTreeSet::new();
         for pool in pools() {
             ranges.extend(&pool.leasable_ranges);
-            // A pool that was divided into subnets still exists, but has no clients of its own.
+            // A subnet does not count as vanishing if other subnets have replaced it. A pool that was divided into
+            // subnets still exists, but has no clients of its own.
             let is_replaced = |subnet: &Prefix| {
                 pool.leasable_ranges.is_empty()
                     && next.subnets.iter().any(|it| it.overlaps(*subnet))
@@ -103,8 +107,8 @@ impl ServedDhcp {
             .collect()
     }
 
-    /// The fixed addresses and dynamic ranges that `next` lacks outside the `holds`. `lease_seconds` gives the longest lease
-    /// time of a served subnet.
+    /// Returns the fixed addresses and dynamic ranges that `next` lacks, except in the subnets that keep their old data
+    /// (`holds`). `lease_seconds` gives the longest lease time of a served subnet.
     pub(crate) fn withdrawals(
         &self,
         next: &Self,
@@ -141,8 +145,9 @@ impl ServedDhcp {
         }
     }
 
-    /// Finds the former fixed addresses that have another MAC address here. The server keeps each for its former client until that
-    /// client's lease ends. Returns each with the beginning of a note, and leaves those that have no host yet in `withdrawals`.
+    /// Finds the withdrawn fixed addresses that `self` gives to another MAC address. The DHCP server keeps such an
+    /// address for its former client until that client's lease ends. Returns each former record with the beginning of a
+    /// note. Stores the withdrawn addresses that have no new host yet in `withdrawals.former_leases`.
     pub(crate) fn reassigned(
         &self,
         withdrawals: &mut Withdrawals,
@@ -184,7 +189,8 @@ impl ServedDhcp {
     }
 }
 
-/// During a recovery, the subnets that do not consist of open pools. A restore may have lost their hosts, and even their pools.
+/// During a recovery, returns the subnets that have a closed pool or no pool, and so must keep their old data. A
+/// restore may have lost their hosts, and even their pools.
 fn unrecovered(
     subnets: &BTreeSet<Prefix>,
     selection: &InventorySelection<'_>,

@@ -1,4 +1,4 @@
-//! Asks a running server what it serves.
+//! Asks a running DNS server or Kea whether it serves the published files.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,9 +22,11 @@ use crate::kea::parse_published;
 use crate::kea::records::{records, served};
 
 const DNS_TIMEOUT: Duration = Duration::from_secs(2);
-/// Kea answers only after it has reloaded.
+/// The time limit for a command on Kea's control socket. The limit is long, because Kea answers only after it has
+/// reloaded.
 const KEA_TIMEOUT: Duration = Duration::from_secs(30);
-/// Kea reports these as they were written, and adds them to each record that lacks them.
+/// The parameters that are compared with Kea's running configuration, if the file states them. Kea reports their values
+/// as written, but also adds them to each record that lacks them.
 const KEA_PARAMETERS: [&str; 5] = [
     "id",
     "valid-lifetime",
@@ -34,7 +36,8 @@ const KEA_PARAMETERS: [&str; 5] = [
 ];
 
 impl ServerEndpoint {
-    /// The serial with which it serves the draft's zone, if it answers.
+    /// The serial with which the DNS server serves the draft's zone. `None` if the server does not answer, or is not a
+    /// DNS server.
     pub(crate) async fn serial(&self, draft: &FileDraft<'_>) -> Option<u32> {
         match self {
             Self::Dns(address) => query_serial(*address, draft.zone_name()).await.ok(),
@@ -42,7 +45,7 @@ impl ServerEndpoint {
         }
     }
 
-    /// Fails unless it serves what the draft's file has on disk.
+    /// Fails unless the server serves the content that the draft's file has on disk.
     pub(crate) async fn verify(&self, draft: &FileDraft<'_>) -> Result<(), ServerError> {
         let (text, zone) = (
             read_file(draft.file).map_err(FileError::Unreadable)?,
@@ -70,7 +73,8 @@ impl ServerEndpoint {
             Self::Kea(socket) => {
                 let running = send_kea_command(socket, "config-get").await?;
                 compare_kea(&parse_published(&text), &running)?;
-                // For the static settings, which Kea reports in notations of its own.
+                // Also check that Kea has reloaded since the file was written. The static settings cannot be compared,
+                // because Kea reports them in notations of its own.
                 let status = send_kea_command(socket, "status-get").await?;
                 let age = draft
                     .file
@@ -88,7 +92,8 @@ impl ServerEndpoint {
     }
 }
 
-/// Uses TCP, which every server must offer (RFC 7766), and which needs no retries.
+/// Asks a DNS server for a zone's serial. The query uses TCP, which every server must offer (RFC 7766), and which needs
+/// no retries.
 async fn query_serial(server: SocketAddr, zone: &str) -> io::Result<u32> {
     let mut query = Packet::new_query(1);
     let name = Name::new_unchecked(zone);
@@ -121,7 +126,7 @@ async fn query_serial(server: SocketAddr, zone: &str) -> io::Result<u32> {
     }
 }
 
-/// The `arguments` of the response.
+/// Sends a command to Kea's control socket, and returns the `arguments` of the response.
 pub(crate) async fn send_kea_command(
     socket: &Path,
     command: &'static str,

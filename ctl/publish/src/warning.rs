@@ -12,19 +12,20 @@ pub(crate) struct Warnings(pub(crate) Vec<Warning>);
 #[derive(Debug)]
 pub(crate) struct Warning {
     pub(crate) at: Option<Location>,
-    /// Has no line number, so that it stays the same while other lines come and go. The baseline stores the texts of accepted
-    /// warnings, so a new wording would bring them back.
+    /// The message. It has no line number, so that it stays the same while other lines of the static file come and go.
+    /// The baseline file stores the texts of accepted warnings, so a new wording would bring those warnings back.
     pub(crate) text: String,
     pub(crate) severity: Severity,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Severity {
-    /// Something is wrong. It fails `--strict`, and is repeated until it is corrected or accepted.
+    /// Something is wrong. A warning fails `--strict`, and is repeated until it is corrected or accepted.
     Warning,
-    /// Advice after a correct edit. It is printed once.
+    /// Advice after a correct edit. A note is printed only once.
     Note,
-    /// A warning of 0.6.0 about something that is correct. It is never printed, but a script may still pass it to `--accept`.
+    /// A warning that version 0.6.0 gave about something that is correct. It is never printed, but a script may still
+    /// pass its text to `--accept`.
     Retired,
 }
 
@@ -67,7 +68,7 @@ impl Display for Warning {
     }
 }
 
-/// The first items, and the number of the others.
+/// Joins the first `LISTED_MAX` items with commas, and appends "and N more" for the rest.
 pub(crate) fn listed(items: impl IntoIterator<Item = impl Display>) -> String {
     let mut items = items.into_iter();
     let shown: Vec<String> = items

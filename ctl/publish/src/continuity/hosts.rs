@@ -16,14 +16,16 @@ use crate::drift::Review;
 use crate::inventory::{Inventory, InventoryHost};
 use crate::loss::{HostRecord, RecordKind, UnservedClaim};
 
-/// Why an output has no record of some kind for a claim.
+/// Why an output has no record of some kind for a claim: it does not select the claim's pool, or has no zone for the
+/// record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Gap {
     Pool,
     Zone,
 }
 
-/// Returns the losses that stay open, among the earlier ones and those of the `withdrawn` records.
+/// Warns of each claim that has lost a record, either in an earlier run or among this run's `withdrawn` records.
+/// Returns the losses that are neither corrected nor accepted.
 pub(super) fn review_unserved_claims(
     comparison: &Comparison<'_>,
     withdrawn: &[HostRecord],
@@ -72,8 +74,9 @@ pub(super) fn review_unserved_claims(
     open
 }
 
-/// Pairs the withdrawn records that seem to have no claim with the claims that have moved since the files were written. A claim
-/// that got both a new address and a new label since then has nothing else in common with its record.
+/// Pairs the `orphans`, withdrawn records that seem to have no claim, with the claims that have moved since the files
+/// were written. A claim that got both a new address and a new label since then has nothing else in common with its
+/// record.
 fn moved_and_relabelled<'a>(
     comparison: &Comparison<'a>,
     orphans: &[&'a HostRecord],
@@ -94,7 +97,8 @@ fn moved_and_relabelled<'a>(
         it.reallocated_at_ms
             .is_some_and(|at| u128::from(at) > written_ms)
     });
-    // A claim gets one warning for each kind of record, so more pairs would only take quadratic time.
+    // Keep one orphan of each record kind and address family. A claim gets one warning for each kind of record, so more
+    // pairs would only take quadratic time.
     let mut seen = BTreeSet::new();
     let mut examples = orphans.to_vec();
     examples.retain(|it| seen.insert((it.kind, Family::of(it.address))));
@@ -129,12 +133,13 @@ fn describe(host: &InventoryHost, lost: &HostRecord, wanted: &HostRecord, gap: G
     )
 }
 
-/// The claims that have the addresses or the labels of some records.
+/// An index of claims by address and by label (DNS name or MAC address), for finding the claim to which a record
+/// belongs.
 struct HostIndex<'a> {
-    /// Only the claims in the output's space.
+    /// The claim that has each record's address in the output's space.
     by_address: HashMap<Address, &'a InventoryHost>,
-    /// Only the claims that have ever moved, or that have a record's address in another space, to which their pool may have moved.
-    /// Any other claim with the label is a namesake.
+    /// The claims that have each record's label, and that have ever moved or have a record's address. That address may
+    /// be in another space, to which the pool may have moved. Any other claim has the same label only by coincidence.
     by_label: HashMap<&'a str, Vec<&'a InventoryHost>>,
 }
 
@@ -186,7 +191,8 @@ impl<'a> HostIndex<'a> {
 }
 
 impl Comparison<'_> {
-    /// Why this output does not serve the record; `None` if it or another output of the tenant does.
+    /// Returns why no DNS or DHCP output of the tenant serves the claim's record, or `None` if this output or another
+    /// one does.
     fn gap_in_all_outputs(&self, host: &InventoryHost, record: &HostRecord) -> Option<Gap> {
         let gaps = self
             .alike_outputs()
@@ -210,7 +216,8 @@ impl Comparison<'_> {
     }
 }
 
-/// Why an output has no place for a claim's record. Other reasons to leave a claim out have warnings of their own (`LeftOut`).
+/// Returns why an output has no place for a claim's record, or `None` if it has a place. Other reasons to leave a claim
+/// out have warnings of their own (`LeftOut`).
 fn gap(
     output: &OutputConfig,
     inventory: &Inventory,

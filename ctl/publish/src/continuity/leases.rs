@@ -1,4 +1,5 @@
-//! Warns if a dynamic range vanishes unasked, or if ipamd frees its addresses while clients may still lease them.
+//! Warns if a DHCP range vanishes although nobody removed it, or if ipamd frees a range's addresses while DHCP clients
+//! may still lease them.
 
 use ipam_types::command::Range;
 use ipam_types::prefix::Prefix;
@@ -9,13 +10,16 @@ use crate::inventory::{InventoryPool, short_grace_text};
 use crate::loss::LeasedRange;
 use crate::warning::listed;
 
-/// An edit that is published within this time counts as published at once. Otherwise a `--dhcp-grace` that equals the lease
-/// time would always be too short, because the grace period starts at the edit.
+/// The longest delay between the edit of a pool and its publication that counts as no delay. Without this allowance, a
+/// `--dhcp-grace` that equals the DHCP lease time would always be too short, because the grace period starts at the
+/// edit.
 const PUBLISHING_DELAY_MAX_MS: u64 = 60_000;
-/// ipamd converts a deadline from its own clock for each response, so the deadline can seem a little earlier than it was set.
+/// How much too early a reclaim deadline may seem without a warning. ipamd converts the deadline from its log clock for
+/// each response, so it can seem a little earlier than it was set.
 const DEADLINE_ERROR_MAX_MS: u64 = 5_000;
 
-/// Returns the former ranges whose leases may still run, except for those whose warning was accepted.
+/// Warns of former DHCP ranges that vanished unintentionally or are freed too early. Returns the former ranges whose
+/// DHCP leases may still run, except for those whose warning was accepted.
 pub(super) fn review_leased_ranges(
     comparison: &Comparison<'_>,
     review: &mut Review<'_>,
@@ -30,14 +34,16 @@ pub(super) fn review_leased_ranges(
             left_at_ms: recent.max().unwrap_or(now_ms),
             lease_seconds,
             is_unrestored: comparison.is_restored(),
-            // If the addresses are free already, they were not reserved for any time since they left the served range.
+            // Start at 0 seconds: if the addresses are already free, ipamd did not reserve them at all after they left
+            // the served range.
             short_grace_seconds: Some(0),
         }
     });
     let mut ranges = comparison.earlier.leased_ranges.clone();
     ranges.retain(|it| it.leased_until_ms() > now_ms);
     for leased in new {
-        // While a check holds a subnet back, each run withdraws the same range.
+        // Replace an earlier entry for the same range. While a failing check keeps a subnet's old data in the files,
+        // each run withdraws that range again.
         ranges.retain(|it| it.range != leased.range);
         ranges.push(leased);
     }
@@ -48,7 +54,8 @@ pub(super) fn review_leased_ranges(
             other_space_warning(comparison, leased.range)
                 .or_else(|| short_grace_warning(comparison, leased))
         };
-        // A range that is back must not count as unrestored when an edit removes it later.
+        // Clear the flag once the range is back. Otherwise a later edit that removes the range would be blamed on the
+        // restore.
         leased.is_unrestored &= warning.is_some();
         warning.is_none_or(|it| review.report_loss(it))
     });
@@ -66,7 +73,7 @@ fn outside_ranges(range: Range, pools: &[&InventoryPool]) -> Vec<Range> {
     range.without(current)
 }
 
-/// The warning if the restored cluster still lacks a part of the range.
+/// Returns a warning if the restored cluster still lacks a part of a DHCP range that was served.
 fn unrestored_warning(comparison: &Comparison<'_>, range: Range) -> Option<String> {
     let missing = outside_ranges(range, &pools_around(comparison, range).collect::<Vec<_>>());
     (!missing.is_empty()).then(|| format!(
@@ -75,13 +82,14 @@ fn unrestored_warning(comparison: &Comparison<'_>, range: Range) -> Option<Strin
     ))
 }
 
-/// The warning if the range's pool has moved to a space that no output serves.
+/// Returns a warning if the DHCP range's pool has moved to a space that no output serves.
 fn other_space_warning(comparison: &Comparison<'_>, range: Range) -> Option<String> {
     let inventory = comparison.inventory;
     let has_range = |pool: &&InventoryPool| pool.dhcp_ranges.iter().any(|it| it.overlaps(range));
     let mut pools = inventory.pools.values().filter(has_range);
     let pool = pools.find(|it| it.space != comparison.output.space)?;
-    // If this space still has a pool there, the other pool only has the same addresses.
+    // If a pool of this space still has the range or a former range there, nothing has moved: the pool in the other
+    // space merely uses the same addresses.
     let has_twin =
         pools_around(comparison, range).any(|it| has_range(&it) || !it.former_ranges.is_empty());
     let mut outputs = comparison.alike_outputs();
@@ -93,7 +101,8 @@ fn other_space_warning(comparison: &Comparison<'_>, range: Range) -> Option<Stri
     ))
 }
 
-/// The warning if a claim can get an address of the range before the last lease ends. Updates `short_grace_seconds`.
+/// Returns a warning if a claim can get an address of a former DHCP range before the last DHCP lease ends. Updates
+/// `short_grace_seconds`.
 fn short_grace_warning(comparison: &Comparison<'_>, leased: &mut LeasedRange) -> Option<String> {
     let pools: Vec<&InventoryPool> = pools_around(comparison, leased.range).collect();
     let former = pools.iter().flat_map(|it| &it.former_ranges);
@@ -114,7 +123,7 @@ fn short_grace_warning(comparison: &Comparison<'_>, leased: &mut LeasedRange) ->
     let around = pools
         .iter()
         .filter_map(|it| Some((it, it.cidr_containing(first)?)));
-    // The innermost pool allocates the addresses.
+    // Name the innermost pool in the warning, because that pool allocates the addresses.
     let (pool, _) = around.max_by_key(|(_, it)| it.cidr.0.length())?;
     let brief = brief
         .iter()

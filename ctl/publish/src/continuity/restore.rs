@@ -1,4 +1,5 @@
-//! Names the served hosts that a restore has lost. Nobody has released them, so they may still use their addresses.
+//! Warns of the served hosts that a restore has lost. Nobody has released those hosts, so they may still use their
+//! addresses.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -10,7 +11,8 @@ use crate::loss::{HostRecord, UnrestoredHost};
 use crate::render::{changed_subnets, served_host_names};
 use crate::warning::listed;
 
-/// Returns the losses that stay open, among the earlier ones and those of the `withdrawn` records.
+/// Warns of each served host that the restored cluster lacks, found either in an earlier run or among this run's
+/// `withdrawn` records. Returns the losses that are neither corrected nor accepted.
 pub(super) fn review_unrestored_hosts(
     comparison: &Comparison<'_>,
     withdrawn: &[HostRecord],
@@ -32,7 +34,7 @@ pub(super) fn review_unrestored_hosts(
         restored_at: addresses[record.label.as_str()].clone(),
     });
     let mut losses: Vec<UnrestoredHost> = earlier.iter().cloned().chain(new).collect();
-    // One warning covers both the A and the PTR record of a host.
+    // Report each address and label once, so that one warning covers both the A and the PTR record of a host.
     let mut seen = BTreeSet::new();
     losses.retain(|loss| {
         let HostRecord { address, label, .. } = &loss.lost;
@@ -45,7 +47,8 @@ pub(super) fn review_unrestored_hosts(
     losses
 }
 
-/// Lists every subnet or address whose answers change, since a restore also undoes releases and edits of pools.
+/// Adds a note that lists every subnet or address whose published data changes, since a restore also undoes releases
+/// and edits of pools.
 pub(super) fn note_changed_subnets(comparison: &Comparison<'_>, review: &mut Review<'_>) {
     let changed = changed_subnets(comparison.output, comparison.draft);
     if !changed.is_empty() {
@@ -56,7 +59,8 @@ pub(super) fn note_changed_subnets(comparison: &Comparison<'_>, review: &mut Rev
     }
 }
 
-/// For the label of each record, the addresses of the claims in the output's space that have it.
+/// Maps each record's label (DNS name or MAC address) to the addresses of the claims with that label in the output's
+/// space.
 fn addresses_by_label<'a>(
     comparison: &Comparison<'_>,
     records: impl Iterator<Item = &'a HostRecord>,

@@ -1,4 +1,5 @@
-//! Reads the hosts in the published zones, and finds those that must stay as they are.
+//! Reads the hosts in the published zones, and finds the hosts that are *held*: their records must stay as they are
+//! served.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::iter::successors;
@@ -11,10 +12,11 @@ use crate::hold::{HoldReason, Holds};
 use crate::inventory::InventorySelection;
 use crate::loss::{HostRecord, RecordKind};
 
-/// The addresses that each name has in each family.
+/// The published addresses of each DNS name, by name and address family.
 pub(super) type ServedNames<'a> = HashMap<(&'a str, Family), Vec<Address>>;
 
-/// The held subnets, and their served hosts in the order of addresses.
+/// Returns the subnets that are held at their old data, and the address and name of each served host that must stay, in
+/// the order of addresses.
 pub(super) fn held_hosts<'a>(
     files: &'a [FileDraft<'_>],
     request: &DraftRequest<'_>,
@@ -50,7 +52,8 @@ pub(super) fn held_hosts<'a>(
     (holds, kept.into_iter().collect())
 }
 
-/// The addresses whose records differ from those on disk. Unlike in DHCP, each can be held alone.
+/// The addresses whose drafted records differ from the records on disk. In DNS, a single address can be held at its old
+/// data, whereas DHCP holds whole subnets.
 pub(crate) fn changed_addresses(files: &[FileDraft<'_>]) -> BTreeSet<Prefix> {
     let before: BTreeSet<_> = served_hosts(files).collect();
     let after = files.iter().flat_map(|it| hosts_in(it.body())).collect();
@@ -65,7 +68,7 @@ pub(super) fn withdrawn_records(files: &[FileDraft<'_>]) -> Vec<HostRecord> {
     let (mut before, mut after) = (BTreeSet::new(), BTreeSet::new());
     for file in files {
         let [old, new] = [file.previous.as_str(), file.body()].map(generated_lines);
-        // An edit changes few lines, so the equal ones at both ends are not parsed.
+        // Skip the equal lines at both ends without parsing them, since an edit changes few lines.
         let start = old
             .iter()
             .zip(&new)
@@ -97,7 +100,8 @@ fn generated_lines(text: &str) -> Vec<&str> {
     generated_text(text).unwrap_or_default().lines().collect()
 }
 
-/// The served hosts outside the open pools. A restore may have lost them, and even their pools.
+/// Returns the served hosts that are in a closed pool or in no pool, and adds their blocks to `holds`. A restore may
+/// have lost these hosts, and even their pools.
 fn unrecovered_hosts<'a>(
     files: &'a [FileDraft<'_>],
     selection: &InventorySelection<'_>,

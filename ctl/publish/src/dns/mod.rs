@@ -24,7 +24,7 @@ use crate::loss::Withdrawals;
 use crate::served::rightful_holder;
 use crate::warning::Warnings;
 
-/// `statics` has the static records of each zone.
+/// Drafts the zone files of a DNS output. `statics` has the static records of each zone, in the order of `configs`.
 pub(crate) fn render_zone_files<'a>(
     configs: &'a [ZoneConfig],
     statics: &[StaticZone],
@@ -100,7 +100,8 @@ pub(crate) fn render_zone_files<'a>(
     })
 }
 
-/// One host for each name and family, in the order of addresses. Those that are `kept` from the files have no claim.
+/// Returns the hosts to publish, in the order of addresses, and chooses one claim where several have the same name and
+/// address family. The `kept` hosts, which stay as they are in the files, are returned without a claim.
 fn rightful_hosts<'a>(
     request: &DraftRequest<'a>,
     files: &[FileDraft<'_>],

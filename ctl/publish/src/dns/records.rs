@@ -14,16 +14,17 @@ use crate::config::ZoneConfig;
 use crate::left_out::LeftOut;
 use crate::warning::{Severity, Warnings};
 
-/// The zones of an output. The lists have the same order.
+/// Collects the hosts' records for the zones of an output. `configs`, `statics` and `lines` list the zones in the same
+/// order.
 pub(super) struct ZoneRecords<'a> {
     configs: &'a [ZoneConfig],
     pub(super) statics: &'a [StaticZone],
-    /// The lines of the hosts' records.
+    /// For each zone, the text of the hosts' records.
     pub(super) lines: Vec<String>,
     by_name: BTreeMap<&'a str, usize>,
-    /// The zones of RFC 2317.
+    /// The classless reverse zones (RFC 2317), each with its addresses and its name.
     classless: Vec<(Range, &'a str)>,
-    /// The owners of the PTR records that were omitted.
+    /// The owner names of the PTR records that an `ipamd-omit` comment has suppressed.
     omitted: HashSet<String>,
 }
 
@@ -54,7 +55,7 @@ impl<'a> ZoneRecords<'a> {
         }
     }
 
-    /// Adds a host's records. Returns their longest TTL, or why it has none.
+    /// Adds a host's records. Returns their longest TTL, or why the host gets no record.
     pub(super) fn add(&mut self, name: &'a str, address: Address) -> Result<u32, LeftOut<'a>> {
         if is_reverse_dns_name(name) {
             return Err(LeftOut::ReverseName(name));
@@ -80,7 +81,8 @@ impl<'a> ZoneRecords<'a> {
             let Some(index) = self.innermost_zone(&owner) else {
                 continue;
             };
-            // The operator's own PTR record or delegation takes nothing from the host's name.
+            // An `ipamd-omit` comment, or a static PTR record or delegation, suppresses only the PTR record. The host
+            // keeps its A or AAAA record.
             if self.statics[index]
                 .omitted
                 .get(&owner)
@@ -94,7 +96,8 @@ impl<'a> ZoneRecords<'a> {
         ttl.ok_or(LeftOut::NoZone(name, address))
     }
 
-    /// `hosts` has the address and name of each published host.
+    /// Reports each `ipamd-omit` comment that suppressed no PTR record. `hosts` has the address and name of each
+    /// published host.
     pub(super) fn warn_of_unused_omissions<'b>(
         &self,
         hosts: &(impl Iterator<Item = (Address, &'b str)> + Clone),
@@ -103,7 +106,8 @@ impl<'a> ZoneRecords<'a> {
         let all = self.statics.iter().flat_map(|it| &it.omitted);
         for (owner, (name, at)) in all.filter(|(owner, _)| !self.omitted.contains(*owner)) {
             let address = address_of_reverse_name(owner);
-            // If the host was released, the line is only left over.
+            // Warn only if a host still has the address or the name. If the host was released, the comment is harmless
+            // and gets a note.
             let has_host = hosts
                 .clone()
                 .any(|it| Some(it.0) == address || it.1 == name);
@@ -118,7 +122,7 @@ impl<'a> ZoneRecords<'a> {
         }
     }
 
-    /// Returns the record's TTL.
+    /// Appends a record to the zone with this index, and returns the record's TTL.
     fn push(&mut self, index: usize, owner: &str, kind: &str, data: &str) -> u32 {
         let ttl = self.configs[index].ttl_seconds;
         self.lines[index].extend([

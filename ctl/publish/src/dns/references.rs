@@ -11,7 +11,7 @@ use super::static_zone::StaticZone;
 use crate::drift::{Effect, NameRole, Reference, StaticEffect, Subject};
 use crate::inventory::InventorySelection;
 
-/// Ends a loop of aliases.
+/// The most CNAME records that `final_target` follows. The limit ends a loop of aliases.
 const ALIASES_MAX: usize = 16;
 
 pub(super) fn references<'a>(
@@ -50,7 +50,8 @@ pub(super) fn references<'a>(
     references
 }
 
-/// The effect of each wildcard directly below a zone's name. Below any other, no host is published.
+/// Returns the effect of each wildcard directly below a zone's name, such as `*.example.org`. Deeper wildcards are
+/// ignored, because no host is published below them.
 pub(super) fn wildcards<'a>(
     zones: &ZoneRecords<'_>,
     names: &(impl Iterator<Item = &'a str> + Clone),
@@ -84,7 +85,8 @@ pub(super) fn wildcards<'a>(
     zones.statics.iter().filter_map(effect).collect()
 }
 
-/// Other data can be long, and has no part in a reference.
+/// Names a record in a warning. The text includes the record's data only if that is an address or a target name: other
+/// data can be long, and is no part of a reference.
 fn describe(record: &ZoneRecord) -> String {
     let ZoneRecord {
         owner, kind, data, ..
@@ -96,7 +98,8 @@ fn describe(record: &ZoneRecord) -> String {
 }
 
 fn address(record: &ZoneRecord, ranges: &[Range]) -> Option<Subject> {
-    // `$GENERATE` usually names the clients of a dynamic range.
+    // A DHCP client may lease the address of a `$GENERATE` record, since those records usually name the clients of a
+    // dynamic range.
     let must_not_be_leased = !record.is_generated;
     if record.kind == "PTR" {
         let address = address_of_reverse_name(&record.owner)?;
@@ -108,7 +111,7 @@ fn address(record: &ZoneRecord, ranges: &[Range]) -> Option<Subject> {
         });
     }
     let address = record.address?;
-    // A record in a dynamic range names whichever client has the address.
+    // An address in a dynamic range needs no claim: its record names whichever client has the address.
     let range = ranges.get(ranges.partition_point(|it| it.last < address));
     let needs_claim = range.is_none_or(|it| address < it.first);
     Some(Subject::Address {
@@ -119,7 +122,8 @@ fn address(record: &ZoneRecord, ranges: &[Range]) -> Option<Subject> {
     })
 }
 
-/// The name at the end of a record's aliases, unless a static record answers for it.
+/// Follows the static CNAME records from `name`, the target of `record`, and returns the last name. Returns `None` if a
+/// static record answers for that name.
 fn final_target<'a>(
     zones: &ZoneRecords<'a>,
     record: &ZoneRecord,
@@ -131,7 +135,8 @@ fn final_target<'a>(
         match zone.and_then(|it| it.answering(name)) {
             Some(alias) if alias.kind == "CNAME" => name = &alias.data,
             Some(_) => return None,
-            // RFC 2317 has an alias for each address, whether or not that is in use.
+            // Ignore a target in a reverse zone: RFC 2317 has an alias for each address, whether or not the address is
+            // in use.
             None if is_reverse_dns_name(name) => return None,
             None if is_informative => {
                 return Some(Subject::Name(name.to_owned(), NameRole::Mention));
@@ -157,7 +162,8 @@ fn final_target<'a>(
     None
 }
 
-/// The host that a record describes, as do `web SSHFP` and `_443._tcp.web TLSA`.
+/// Returns the name of the host that a record describes: `web` for both `web SSHFP` and `_443._tcp.web TLSA`. Returns
+/// `None` if a static record answers for that name.
 fn described_host(zone: &StaticZone, record: &ZoneRecord) -> Option<Subject> {
     let name = name_and_parent_domains(&record.owner).find(|it| !it.starts_with(['_', '*']))?;
     let is_static = zone.answering(name).is_some();

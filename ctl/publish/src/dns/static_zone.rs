@@ -1,4 +1,4 @@
-//! The operator's part of a zone, and the names that it keeps from claims.
+//! The operator's static records of a zone, and the names that claims therefore cannot use.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -12,10 +12,11 @@ use ipam_types::prefix::Address;
 use crate::draft::read_operator_file;
 use crate::error::FileError;
 
-/// Starts a comment that omits one PTR record of a claim: `OWNER. PTR NAME.` follows.
+/// The start of a zone file comment that suppresses one PTR record of a claim: `; ipamd-omit: OWNER. PTR NAME.`
 pub(crate) const OMIT_PREFIX: &str = "; ipamd-omit:";
 
-/// By owner, the name in an omitted PTR record, and the comment's line.
+/// The PTR records that `ipamd-omit` comments suppress. Maps each record's owner name to its target name and the
+/// comment's line.
 type Omissions = BTreeMap<String, (String, Location)>;
 
 #[derive(Debug)]
@@ -25,9 +26,10 @@ pub(crate) struct StaticZone {
     /// The SOA record's serial, and its position in the text.
     pub(super) serial: (u32, Range<usize>),
     pub(super) omitted: Omissions,
-    /// The indexes of each name's records.
+    /// Maps each owner name to the indexes of its records in `file.records`.
     owners: HashMap<String, Vec<usize>>,
-    /// The index of the delegation, DNAME or wildcard that answers below a domain.
+    /// Maps a domain to the index in `file.records` of the delegation, DNAME or wildcard that answers for all names
+    /// below it.
     subtrees: HashMap<String, usize>,
 }
 
@@ -70,7 +72,8 @@ impl StaticZone {
         })
     }
 
-    /// The record that keeps a name from claims. A host may also have static records of other types, such as MX or SSHFP.
+    /// Returns the static record that answers for `name`, and so keeps claims from using that name. Records of other
+    /// types, such as MX or SSHFP, do not count: a claim's host may have them too.
     pub(super) fn answering(&self, name: &str) -> Option<&ZoneRecord> {
         const KINDS: [&str; 7] = ["A", "AAAA", "CNAME", "DNAME", "NS", "PTR", "SOA"];
         let own = self
@@ -83,7 +86,8 @@ impl StaticZone {
         parents.find_map(|domain| Some(&self.file.records[*self.subtrees.get(domain)?]))
     }
 
-    /// The wildcard directly below the apex. It covers every possible host, so it keeps no name from claims.
+    /// The wildcard directly below the zone's name, such as `*.example.org`. Unlike deeper wildcards, it blocks no
+    /// claim's name, because it would block them all.
     pub(super) fn fallback(&self) -> Option<&ZoneRecord> {
         self.records_at(&format!("*.{}", self.apex)).next()
     }

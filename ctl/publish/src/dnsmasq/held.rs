@@ -1,4 +1,4 @@
-//! Puts the served lines of held subnets into dnsmasq's new files.
+//! Keeps the old data of held subnets: copies their lines from dnsmasq's files on disk into the new files.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ pub(super) fn restore_held(file: &mut FileDraft<'_>, holds: &Holds) {
     let mut all: Vec<&str> = drafted
         .chain(lines(&file.previous).filter(is_held))
         .collect();
-    // Another order of the same lines is not worth a reload.
+    // If only the order of the lines has changed, keep the old order, so that dnsmasq need not reload.
     if all.iter().copied().collect::<BTreeSet<_>>() == lines(&file.previous).collect() {
         all = lines(&file.previous).collect();
     }
@@ -39,7 +39,8 @@ fn lines(text: &str) -> impl Iterator<Item = &str> {
         .split_inclusive('\n')
 }
 
-/// The subnet or address in a line's tag, or else the address of its host.
+/// Returns the block to which a line of dnsmasq's files belongs: the subnet or address in the line's tag, or else the
+/// address of its host.
 fn block_of(line: &str) -> Option<Prefix> {
     let mut fields = line.trim_end().split(',');
     let text = match fields.next()?.split_once("ipamd-") {

@@ -26,7 +26,7 @@ use crate::warning::Warnings;
 
 /// The tag of the hosts that get none of their subnet's options.
 const OWN_OPTIONS_TAG: &str = "ipamd-own";
-/// dnsmasq's `MAXDNAME`, less some room for the checker's prefix.
+/// The longest option line that is written: dnsmasq's `MAXDNAME`, less some room for a prefix that the check adds.
 const LINE_BYTES_MAX: usize = 1_000;
 
 pub(crate) fn render_dnsmasq_files<'a>(
@@ -36,7 +36,7 @@ pub(crate) fn render_dnsmasq_files<'a>(
 ) -> Result<OutputDraft<'a>, FileError> {
     let mut hosts = FileDraft::new(&config.file, None)?;
     let mut options = FileDraft::new(&config.options_file, None)?;
-    // A merge of pools removes tags, but no host.
+    // Exempt the options file from the limit on mass removals: a merge of pools removes many tags from it, but no host.
     options.has_removal_limit = false;
     let served = read_served(&hosts.previous, &options.previous);
     let subnets = build_dhcp_subnets(request.selection, &served, &BTreeSet::new(), warnings);
@@ -57,7 +57,8 @@ pub(crate) fn render_dnsmasq_files<'a>(
             let line = format!("dhcp-range=set:{tag},{addresses},{mask}");
             let is_static = addresses.ends_with("static");
             let is_first_static = is_static && !options.previous.contains(&format!("set:{tag},"));
-            // A fixed host has its lease time in the hosts file. 0.6.0 advised no range with a lease time.
+            // Version 0.6.0 wrote the `# needs:` lines without a lease time, so look for that form too. A `static`
+            // range needs no lease time, because each fixed host has its own in the hosts file.
             let is_known = options.previous.contains(&format!("{line}\n"));
             let line = if is_static {
                 line
@@ -117,7 +118,8 @@ pub(crate) fn render_dnsmasq_files<'a>(
     })
 }
 
-/// Returns the tags that the hosts set, with their options.
+/// Writes a `dhcp-host` line for each of the subnet's hosts. Returns the tags that the hosts set, each with its
+/// options.
 fn push_hosts<'a>(
     file: &mut FileDraft<'_>,
     subnet: &'a DhcpSubnet<'_>,
@@ -157,7 +159,7 @@ fn push_options(
     values: &DhcpOptions,
     warnings: &mut Warnings,
 ) {
-    // Without this option, even an empty one, dnsmasq names itself as the gateway.
+    // If there is no gateway, write an empty router option. Without the option, dnsmasq names itself as the gateway.
     if !values.contains_key(&OptionCode::Routers) {
         file.push(format_args!("tag:{tag},option:router\n"));
     }
@@ -183,8 +185,9 @@ fn push_options(
     }
 }
 
-/// The addresses in the subnet's `dhcp-range` lines. They need not change with the claims in them, because dnsmasq leases no
-/// address of a `dhcp-host` to another client: a claim without a MAC address gets one with a client identifier that nobody has.
+/// Returns the address fields of the `dhcp-range` lines that the subnet needs. These need not change when claims in the
+/// ranges do, because dnsmasq leases no address of a `dhcp-host` line to another client. For a claim without a MAC
+/// address, this function writes a `dhcp-host` line with a client identifier that nobody has.
 fn needed_ranges(
     prefix: Prefix,
     subnet: &DhcpSubnet<'_>,
@@ -230,7 +233,8 @@ fn earlier_ranges(hosts: &str, served: &ServedDhcp) -> Vec<Range> {
     )
 }
 
-/// A running dnsmasq may still have an earlier range, whose addresses ipamd gives to hosts again.
+/// Writes placeholder hosts that block the addresses which have left the subnet's DHCP ranges. A running dnsmasq may
+/// still have the `earlier` ranges, whose addresses ipamd gives to hosts again.
 fn push_former_ranges(
     hosts: &mut FileDraft<'_>,
     prefix: Prefix,
@@ -246,7 +250,8 @@ fn push_former_ranges(
     }
 }
 
-/// For each subnet, those that it has replaced. A running dnsmasq still sets their tags.
+/// Maps each subnet to the former subnets that it has replaced. A running dnsmasq still sets the tags of the former
+/// subnets.
 fn former_tags(previous: &str, subnets: &DhcpSubnets<'_>) -> BTreeMap<Prefix, Vec<Prefix>> {
     let mut tags: BTreeMap<Prefix, Vec<Prefix>> = BTreeMap::new();
     for former in subnets_with_option(previous, "router")
@@ -268,14 +273,14 @@ fn read_served(hosts: &str, options: &str) -> ServedDhcp {
     let hosts = generated_text(hosts)
         .unwrap_or_default()
         .lines()
-        // A placeholder only blocks an address.
+        // Skip the placeholder lines, which only block an address and are not hosts.
         .filter(|line| !line.starts_with("id:"))
         .filter_map(|line| {
             let (mac, rest) = line.split_once(',')?;
             Some((rest.split(',').next()?.parse().ok()?, mac.to_owned()))
         });
     ServedDhcp {
-        // Only a former tag has a netmask.
+        // Leave out the tags of former subnets, which are the only tags with a netmask option.
         subnets: &subnets_with_option(options, "router") - &subnets_with_option(options, "netmask"),
         ranges: Range::coalesce(
             options
@@ -302,7 +307,7 @@ fn subnets_with_option(text: &str, name: &str) -> BTreeSet<Prefix> {
         .collect()
 }
 
-/// The operator's `dhcp-range` sets this tag.
+/// The dnsmasq tag of a subnet, such as `ipamd-10.20.0.0-24`. The operator's `dhcp-range` line sets this tag.
 fn subnet_tag(prefix: Prefix) -> String {
     format!("ipamd-{}-{}", prefix.first(), prefix.length())
 }

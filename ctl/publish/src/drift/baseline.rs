@@ -1,7 +1,8 @@
-//! The file `.NAME.baseline`: what the static entries of an output did when nothing was wrong with them, and what its clients
-//! have lost.
+//! The file `.NAME.baseline`, which stores between runs what each static entry of an output did when nothing was wrong
+//! with it, and what the output's clients have lost.
 //!
-//! The published files cannot tell that. They name no claims, and after one run they have the faulty state.
+//! The published files cannot serve that purpose: they name no claims, and after one run they already have the faulty
+//! state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -18,7 +19,7 @@ use crate::loss::OpenLosses;
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Baseline {
-    /// By `StaticEffect::key`.
+    /// The last correct or accepted effect of each static entry, by `StaticEffect::key`.
     pub(crate) effects: BTreeMap<String, Effect>,
     /// The texts of accepted warnings and printed notes whose causes still exist.
     pub(super) accepted: BTreeSet<String>,
@@ -30,14 +31,15 @@ pub(crate) struct Baseline {
 }
 
 impl Baseline {
-    /// The path for an output with these files. It stays when zones are added or reordered.
+    /// Returns the baseline's path for an output that generates `files`. An existing baseline next to any of the files
+    /// is preferred, so the path stays the same when zones are added or reordered.
     pub(crate) fn path(files: &[&Path]) -> PathBuf {
         let path = |file: &&Path| companion_path(file, "baseline");
         let existing = files.iter().map(path).find(|it| it.exists());
         existing.unwrap_or_else(|| path(&files[0]))
     }
 
-    /// `None` before the first run.
+    /// Reads the baseline. Returns `None` if the file does not exist, as before the first run.
     pub(crate) fn read(path: &Path) -> Result<Option<Self>, FileError> {
         match fs::read(path) {
             Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|cause| {
@@ -51,21 +53,23 @@ impl Baseline {
         }
     }
 
-    /// A new file is as private as `published`, whose names it has.
+    /// Writes the baseline atomically. A new baseline file is as private as the generated file `published`, because it
+    /// contains host names from that file.
     pub(crate) fn write(&self, path: &Path, published: &Path) -> Result<(), FileError> {
         let bytes = serde_json::to_vec(self).expect("all keys are strings");
         CandidateFile::write(path, &from_bytes(&bytes), Some(published))?.replace_file()
     }
 
-    /// Whether a warning of the `check` is not accepted. Its cause is in the server's configuration, so only a new check shows
-    /// that it was corrected.
+    /// Whether the `check` command has printed a warning that is not accepted. The cause of such a warning is in the
+    /// server's configuration, so only a new check shows that it was corrected.
     pub(crate) fn has_open_check_warning(&self) -> bool {
         self.check_warnings
             .iter()
             .any(|it| !self.accepted.contains(it))
     }
 
-    /// Adds what only an earlier baseline has. The entries of a held subnet may be missing from a run, but are not gone.
+    /// Adds the effects and accepted warnings that only the `earlier` baseline has. While a subnet keeps its old data,
+    /// a run may miss its static entries, although they still exist.
     pub(crate) fn keep(&mut self, earlier: &Self) {
         for (key, effect) in &earlier.effects {
             self.effects

@@ -12,56 +12,61 @@ use crate::warning::{Severity, listed};
 
 #[derive(Debug)]
 pub(crate) struct StaticEffect {
-    /// Identifies it from run to run.
+    /// Identifies the effect from run to run, as its key in the baseline file.
     pub(crate) key: String,
-    /// What a warning calls the entry.
+    /// The name of the static entry in a warning.
     pub(crate) entry: String,
-    /// `None` for a pool's setting.
+    /// The file and line of the static entry. `None` if the entry is a setting of an ipamd pool, such as its gateway.
     pub(crate) at: Option<Location>,
     pub(crate) effect: Effect,
     /// The effect as far as the published files show it, for a run without a baseline.
     pub(crate) served: Option<Effect>,
-    /// The severity of an objection to a change of the effect.
+    /// Whether an unintended change of the effect is reported as a warning or as a note.
     pub(crate) severity: Severity,
 }
 
-/// The baseline stores these, so later versions must read each variant.
+/// What a static entry does, given ipamd's present pools and claims. The baseline file stores effects, so later
+/// versions must be able to read each variant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Effect {
-    /// It has an address, to which it may give a `name`.
+    /// The entry refers to an address, and may give that address a `name`.
     Address {
         address: Address,
         name: Option<String>,
         usage: AddressUse,
-        /// Whether a DHCP server may lease the address to any client. `None` if that does the entry no harm, and in a baseline
-        /// of 0.6.0.
+        /// Whether a DHCP server may lease the address to any client. `None` if such a lease does the static entry no
+        /// harm, and in a baseline file that version 0.6.0 wrote.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         is_leasable: Option<bool>,
     },
-    /// It has a name, to which claims give addresses of these families.
+    /// The entry refers to a DNS name. `families` has the address families for which claims give that name an address.
     Name {
         name: String,
         role: NameRole,
         families: BTreeSet<Family>,
     },
-    /// A wildcard, which does not answer in the domains that have hosts (RFC 4592 §2.2.2).
+    /// A DNS wildcard. It does not answer in `domains`, because claims have host names in them (RFC 4592 §2.2.2).
     Wildcard { domains: BTreeSet<String> },
-    /// A reservation without an address, and the address that a claim gives it.
+    /// A Kea reservation that states no address. `address` comes from the claim with the same MAC address, and is
+    /// `None` if there is no such claim.
     Reservation { address: Option<Address> },
-    /// A pool with settings, and the dynamic ranges of its subnet that are in no static pool.
+    /// A static Kea pool with settings. `uncovered` has the dynamic ranges of its subnet that are in no static Kea
+    /// pool.
     Pool {
         range: Range,
         settings: Vec<String>,
         uncovered: Vec<Range>,
     },
-    /// An option that subnets inherit, and the other values that pools have for it, by pool.
+    /// A DHCP option that Kea's subnets inherit. `overrides` has the different values that ipamd's pools set for the
+    /// option, by pool name.
     Inherited {
         value: Option<String>,
         overrides: BTreeMap<String, String>,
         is_used: bool,
     },
-    /// An option of a client class, the subnets in which it applies, and those in which a pool's setting overrides it.
+    /// A DHCP option of a Kea client class. It applies in the subnets `reached`, and an ipamd pool's setting overrides
+    /// it in the subnets `overridden`.
     ClassOption {
         reached: Vec<Prefix>,
         overridden: Vec<Prefix>,
@@ -72,25 +77,25 @@ pub(crate) enum Effect {
         subnet: Prefix,
         settings: Vec<String>,
     },
-    /// These parts of such a subnet have no static subnet any more.
+    /// A subnet of ipamd got its settings from a static subnet, but its `parts` no longer match any static subnet.
     SubnetLeftBehind { parts: Vec<Prefix> },
-    /// A static subnet that overlaps none of ipamd's.
+    /// A subnet in Kea's static file that overlaps none of ipamd's subnets.
     SubnetAlone,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum NameRole {
-    /// The entry is about the host with that name, if there is one.
+    /// The static entry only describes or mentions the host with that name, which need not exist.
     Mention,
-    /// Clients look the name up. Something other than a claim may answer.
+    /// Clients look the name up, and the answer may come from something other than a claim, such as another zone.
     Target,
-    /// Only a claim can answer.
+    /// Clients look the name up, and only a claim can give it an address.
     RequiredTarget,
 }
 
 impl StaticEffect {
-    /// For an entry with one effect.
+    /// Creates the effect of a static entry that has only one effect, so that the entry's name can serve as the key.
     pub(crate) fn new(entry: String, at: &Location, effect: Effect) -> Self {
         Self {
             key: entry.clone(),
@@ -104,11 +109,13 @@ impl StaticEffect {
 }
 
 impl Effect {
-    /// What is wrong with the change from an earlier effect, and the remedy.
+    /// Returns what is wrong with the change from the effect `before` to this effect, and the remedy. Returns `None` if
+    /// the change is harmless.
     pub(super) fn objection(&self, before: &Self, inventory: &Inventory) -> Option<String> {
         match (before, self) {
             (Self::Address { usage: old, is_leasable: was_leasable, .. }, Self::Address { address, name, usage, is_leasable }) => {
-                // 0.6.0 called the address of a record free only outside the DHCP ranges.
+                // A baseline of version 0.6.0 lacks `is_leasable`, so infer it: that version called a record's address
+                // free only outside the DHCP ranges.
                 let was_safe = was_leasable.map_or(*old == AddressUse::Free, |it| !it);
                 match changed_holder(*address, name.as_ref(), [old.holder(), usage.holder()], inventory) {
                     Some(problem) => Some(format!("{problem}; correct or remove this entry")),
@@ -132,7 +139,8 @@ impl Effect {
                 widened_range(*range, settings, old, uncovered)
             }
             (Self::Inherited { value: old, overrides: earlier, .. }, Self::Inherited { value, overrides, .. }) if old != value => {
-                // A value that overrode the earlier one is meant to differ.
+                // Do not warn of pools that already overrode the earlier static value: their values are meant to
+                // differ.
                 let meant: BTreeSet<&String> = earlier.values().filter(|_| old.is_some()).collect();
                 overriding_pools("its change does not reach", overrides.iter().filter(|(_, it)| !meant.contains(it)))
             }
@@ -145,10 +153,11 @@ impl Effect {
         }
     }
 
-    /// What is wrong with it whatever came before, and the remedy.
+    /// Returns what is wrong with this effect regardless of earlier runs, and the remedy. Returns `None` if nothing is
+    /// wrong.
     pub(super) fn defect(&self) -> Option<(Severity, String)> {
         let severity = match self {
-            // An unused default harms no client, and a new pool may need it.
+            // An inherited option that no subnet uses gets only a note: it harms no client, and a new pool may need it.
             Self::Inherited { .. } => Severity::Note,
             _ => Severity::Warning,
         };
@@ -156,7 +165,8 @@ impl Effect {
             Self::Address { address, usage: AddressUse::Free, .. } => Some(format!(
                 "no claim has {address}, so another host can get it; claim it, or correct this entry"
             )),
-            // A record in a range may name whichever client has the address, but a server's address must stay the server's.
+            // Warn of a leasable address only if the entry has no name, as for a server's address, which must stay the
+            // server's. A DNS record in a range may name whichever client has the address.
             Self::Address { address, name: None, is_leasable: Some(true), .. } => Some(leasable_text(*address)),
             Self::Name { name, role: NameRole::RequiredTarget, families } if families.is_empty() => Some(format!(
                 "no host or record has an address for {name}; correct or remove this entry"
@@ -177,7 +187,8 @@ fn leasable_text(address: Address) -> String {
     )
 }
 
-/// The subnets in which a pool has begun to override a class's option. A new subnet had no clients of the class.
+/// Returns a warning that names the subnets in which a pool has begun to override a client class's option. A new subnet
+/// does not count, because it had no clients of the class.
 fn overridden_class(was_reached: &[Prefix], overridden: &[Prefix]) -> Option<String> {
     let lost = overridden
         .iter()
@@ -200,7 +211,8 @@ fn changed_holder(
             let name = name.filter(|_| old.name.as_ref() == name && new.name != old.name)?;
             Some(format!("{new} no longer has the name {name}"))
         }
-        // The operator has given the entry's own name to the new host.
+        // Do not warn if the address's new host has the name that the entry gives it: the operator has replaced the
+        // host on purpose.
         (_, Some(new)) if name.is_some() && new.name.as_ref() == name => None,
         (Some(old), _) => {
             let block = old.claim.as_ref().and_then(|it| inventory.claimed.get(it));
@@ -224,7 +236,8 @@ fn changed_holder(
 }
 
 fn widened_range(pool: Range, settings: &[String], old: &[Range], new: &[Range]) -> Option<String> {
-    // A subnet that served only classes would now serve every client.
+    // If all ranges were in static pools and this pool is limited to a client class, report even a range that does not
+    // touch the pool. It would open the subnet to every client.
     let opens_subnet = old.is_empty() && settings.iter().any(|it| it.starts_with("client-class"));
     let added = new.iter().flat_map(|it| it.without(old.iter().copied()));
     let added: Vec<Range> = added

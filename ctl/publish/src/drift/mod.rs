@@ -1,8 +1,10 @@
-//! Finds the static entries that an edit has left behind.
+//! Finds the static entries that an edit of claims or pools has made outdated.
 //!
-//! A static entry has an `Effect`, such as the host that an address belongs to. Each run compares the effects that are served
-//! with those that will be. An entry that came or went is the operator's own edit. An entry that stayed, and whose effect
-//! changed, is judged by `Effect::objection`. The baseline then keeps the earlier effect, so the warning lasts.
+//! A static entry is a record or setting in a file that the operator maintains. It has an `Effect`, such as the host
+//! that an address belongs to. Each run compares the effects in the served files with the effects in the new files. An
+//! entry that was added or removed is the operator's own edit. If an entry stayed and its effect changed,
+//! `Effect::objection` judges the change. After an objection, the baseline file keeps the earlier effect, so later runs
+//! repeat the warning.
 
 mod baseline;
 mod effect;
@@ -21,7 +23,8 @@ use crate::differences::changes;
 use crate::inventory::Inventory;
 use crate::warning::{Severity, Warning, Warnings};
 
-/// `others` has the warnings that need no comparison. A warning is accepted if it contains one of the texts in `accept`.
+/// Compares the `effects` of the static entries with the baseline, and returns the run's warnings and notes. `others`
+/// has the warnings that need no comparison. A warning is accepted if it contains one of the texts in `accept`.
 pub(crate) fn review<'a>(
     baseline: Option<&'a Baseline>,
     effects: &[StaticEffect],
@@ -43,7 +46,7 @@ pub(crate) fn review<'a>(
 
     let mut review = Review::new(baseline, accept);
     let (mut defects, mut lasting) = (Vec::new(), BTreeSet::new());
-    // One warning for each entry is enough, since the remedy is the same.
+    // Group the effects by static entry. One warning for each entry is enough, since the remedy is the same.
     for group in effects.chunk_by(|one, next| (&one.at, &one.entry) == (&next.at, &next.entry)) {
         let warning = |severity, text: &str| Warning {
             severity,

@@ -21,11 +21,11 @@ pub(crate) struct Reference<'a> {
 pub(crate) enum Subject {
     Address {
         address: Address,
-        /// The name that the entry gives it.
+        /// The DNS name that the static entry gives the address, if any.
         name: Option<String>,
-        /// Whether harm is done if a new claim gets it.
+        /// Whether the address needs a claim, because the static entry would be wrong if a new claim got the address.
         needs_claim: bool,
-        /// Whether harm is done if a DHCP client leases it.
+        /// Whether the static entry would be wrong if a DHCP client leased the address.
         must_not_be_leased: bool,
     },
     Name(String, NameRole),
@@ -34,14 +34,14 @@ pub(crate) enum Subject {
 /// Hosts in the published files.
 #[derive(Debug, Default)]
 pub(crate) struct ServedHosts<'a> {
-    /// The names in held subnets.
+    /// The address and DNS name of each host that keeps its old records because its subnet is held.
     pub(crate) kept: &'a [(Address, &'a str)],
-    /// All hosts, if there is no baseline.
+    /// All hosts in the published files, by address. Filled only if there is no baseline file to compare with.
     pub(crate) all: BTreeMap<Address, Holder>,
 }
 
 impl Subject {
-    /// A word of some text, if it can be a host's address or name.
+    /// Parses a word of a static entry as an IP address or a dotted host name. Returns `None` for any other word.
     pub(crate) fn mentioned(word: &str) -> Option<Self> {
         if let Ok(address) = word.parse() {
             return Some(Self::Address {
@@ -57,7 +57,8 @@ impl Subject {
     }
 }
 
-/// The effect of each reference. It takes all at once, so that it passes over the hosts only once.
+/// Returns the effect of each reference. All references are resolved together, so that the hosts need not be searched
+/// again for each one.
 pub(crate) fn resolve_references(
     references: &[Reference<'_>],
     selection: &InventorySelection<'_>,
@@ -86,7 +87,7 @@ pub(crate) fn resolve_references(
         .filter_map(|(address, it)| Some((*address, it.name.as_deref()?)));
     let earlier = with_families(names.clone(), earlier);
     let published = with_families(names, selected.chain(served.kept.iter().copied()));
-    // Another output may publish those.
+    // Also count the hosts of the unselected pools, because another output may publish them.
     let anywhere = with_families(published.clone(), unselected);
 
     let resolve = |Reference { entry, at, subject }: &Reference<'_>| {
@@ -144,7 +145,8 @@ pub(crate) fn resolve_references(
     references.iter().map(resolve).collect()
 }
 
-/// The gateways, name servers and next hops that DHCP clients get. Like static entries, they do not follow a claim.
+/// Returns an effect for each gateway, name server and next hop that the pools give to DHCP clients. Like static
+/// entries, these addresses do not change when the server's claim moves.
 pub(crate) fn pool_servers(selection: &InventorySelection<'_>) -> Vec<StaticEffect> {
     let mut pools_by_server: BTreeMap<(Address, &str), BTreeSet<_>> = BTreeMap::new();
     for pool in &selection.pools {

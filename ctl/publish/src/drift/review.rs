@@ -3,14 +3,14 @@
 use super::baseline::Baseline;
 use crate::warning::{Severity, Warning, Warnings};
 
-/// The findings of one run of an output.
+/// The warnings and notes of one run of an output.
 #[derive(Debug)]
 pub(crate) struct Review<'a> {
     /// The warnings that are neither corrected nor accepted.
     pub(crate) warnings: Warnings,
     /// The notes that no earlier run has printed.
     pub(crate) notes: Vec<Warning>,
-    /// The findings that `--accept` matches.
+    /// The warnings and notes that contain a text given with `--accept`.
     pub(crate) accepted: Vec<Warning>,
     /// The baseline for the next run.
     pub(crate) baseline: Baseline,
@@ -31,15 +31,15 @@ impl<'a> Review<'a> {
         }
     }
 
-    /// Whether `--accept` matches the finding.
+    /// Whether the warning or note contains a text given with `--accept`.
     pub(super) fn is_chosen(&self, warning: &Warning) -> bool {
         self.accept
             .iter()
             .any(|it| warning.to_string().contains(it))
     }
 
-    /// Adds a finding that every run finds again while its cause exists. The baseline keeps its text once it is accepted. A note
-    /// counts as accepted once it is printed.
+    /// Adds a warning or note that every run finds again while its cause exists. Once it is accepted, the baseline
+    /// keeps its text, so that it is not repeated. A note counts as accepted once it is printed.
     pub(super) fn report(&mut self, warning: Warning) {
         let text = warning.text.clone();
         if self.is_chosen(&warning) {
@@ -54,7 +54,8 @@ impl<'a> Review<'a> {
         self.baseline.accepted.insert(text);
     }
 
-    /// Adds the warnings of the `check`. `None` means that it has not run, so that its earlier warnings still hold.
+    /// Adds the warnings that the `check` command has `printed`. `None` means that the check has not run, so its
+    /// earlier warnings are added again.
     pub(crate) fn report_check(&mut self, printed: Option<Vec<String>>) {
         let earlier = || self.earlier.map_or_default(|it| it.check_warnings.clone());
         let texts = printed.unwrap_or_else(earlier);
@@ -76,7 +77,8 @@ impl<'a> Review<'a> {
         });
     }
 
-    /// Adds the warning about a loss, and returns whether the loss stays open. An accepted loss must leave the baseline.
+    /// Adds a warning about a lost record or range. Returns false if `--accept` matches the warning: the caller must
+    /// then drop the loss from the baseline.
     pub(crate) fn report_loss(&mut self, text: String) -> bool {
         let warning = Warning {
             at: None,

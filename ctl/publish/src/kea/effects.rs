@@ -26,10 +26,10 @@ use crate::inventory::Holder;
 use crate::served::ServedDhcp;
 use crate::warning::Severity;
 
-/// The values that can send a client to a host.
+/// The keys in Kea's configuration whose values can name a server that clients contact.
 const SERVER_KEYS: [&str; 4] = ["next-server", "server-hostname", "boot-file-name", "data"];
 
-/// The static file, and what it was merged with.
+/// Kea's static file, and the subnets and hosts with which it was merged.
 pub(super) struct Merged<'a> {
     pub(super) file: &'a KeaFile,
     pub(super) declared: &'a [KeaSubnet<'a>],
@@ -38,7 +38,8 @@ pub(super) struct Merged<'a> {
     pub(super) applied: &'a AppliedReservations,
     pub(super) served: &'a ServedDhcp,
     pub(super) keeps_bare_reservations: bool,
-    /// The entries of these subnets are not in force, so they have no effect to compare.
+    /// The subnets that keep their old data. Their static entries are not in force, so those entries have no effect to
+    /// compare.
     pub(super) holds: &'a Holds,
 }
 
@@ -124,7 +125,8 @@ impl Merged<'_> {
                     entry.at,
                     Effect::Reservation { address },
                 );
-                // Otherwise the key has no subnet, so that it survives an edit of the CIDR.
+                // Add the subnet to the key only if the MAC address has several reservations. A key without the subnet
+                // survives an edit of the CIDR.
                 if let Some(prefix) = prefix.filter(|_| entries.len() > 1) {
                     effect.key = format!("{} > {prefix}", effect.entry);
                 }
@@ -163,7 +165,8 @@ impl Merged<'_> {
                         uncovered,
                     }
                 };
-                // A key for each end, so that one survives if the operator widens the pool too little.
+                // Record the effect under a key for each end of the pool. If the operator widens the pool too little at
+                // one end, the other key survives and keeps the warning.
                 effects.extend([("from", range.first), ("to", range.last)].map(
                     |(end, address)| {
                         StaticEffect {
@@ -234,7 +237,8 @@ impl Merged<'_> {
                 .copied()
                 .filter(|it| it.overlaps(*subnet))
                 .collect();
-            // If nothing remains of the entry, the operator has removed the settings.
+            // Report the parts without settings only if a static subnet still overlaps `source`. Otherwise the operator
+            // has removed the settings on purpose.
             if !parts.is_empty()
                 && !settings.is_empty()
                 && let Some(rest) = self.declared.iter().find(|it| it.prefix.overlaps(*source))
@@ -249,7 +253,7 @@ impl Merged<'_> {
         effects
     }
 
-    /// The effect of one option in each client class that has it.
+    /// Returns the effect of the option `code` in each client class that sets the option.
     fn class_options(&self, code: OptionCode) -> impl Iterator<Item = StaticEffect> {
         let classes = static_entries(self.file, "/Dhcp4", "client-classes");
         classes.into_iter().filter_map(move |class| {
@@ -258,7 +262,8 @@ impl Merged<'_> {
             for subnet in &self.matching.subnets {
                 let scope = subnet.scope();
                 let own = self.subnets[&subnet.prefix].options.values.get(&code);
-                // A pool's value that the subnet inherits anyway is not written into the subnet.
+                // The class's option still applies if the pool has no value, or has the value that the subnet inherits
+                // anyway, which is not written into the subnet.
                 if own.is_none_or(|value| {
                     scope.option(code).is_some_and(|it| agrees(it, code, value))
                 }) {
@@ -279,7 +284,8 @@ impl Merged<'_> {
         })
     }
 
-    /// A global option, or one of a shared network. It is listed even if it is not set, so that setting it is a change.
+    /// Returns the effect of a global option, or of an option of the shared network `shared`. There is an effect even
+    /// if the option is not set, so that setting it counts as a change.
     fn inherited(&self, pointer: &str, shared: Option<&Value>, code: OptionCode) -> StaticEffect {
         let stated = static_option(self.file, pointer, code);
         let inherits = |scope: &KeaSubnet<'_>| {
@@ -333,7 +339,8 @@ impl Merged<'_> {
     }
 }
 
-/// Adds the reserved addresses, the relays, and the servers that clients are sent to, in an object or list and below it.
+/// Adds a reference for each reserved address, relay, and server that clients are sent to, in `value` and everything
+/// nested in it.
 fn add_references<'a>(
     file: &'a KeaFile,
     value: &Value,
@@ -348,7 +355,7 @@ fn add_references<'a>(
                 address,
                 name: None,
                 needs_claim: true,
-                // Kea leases a reserved address to no other client.
+                // A DHCP range may contain this address, because Kea leases a reserved address to no other client.
                 must_not_be_leased: false,
             };
             references.push(Reference {
@@ -388,7 +395,7 @@ fn add_references<'a>(
                 } else {
                     key.to_owned()
                 };
-                // Only the host of a URL, whose other parts may be secret.
+                // If the value is a URL, take only its host, because the other parts may be secret.
                 let authority = text
                     .split_once("://")
                     .and_then(|(_, rest)| rest.split('/').next()?.rsplit('@').next());

@@ -1,4 +1,4 @@
-//! Puts the served entries of held subnets into a new configuration.
+//! Keeps the old data of held subnets: copies their entries from Kea's file on disk into the new configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ pub(super) fn restore_held(root: &mut Value, served: &Value, holds: &Holds) {
         replace_item(root, &pointer, Vec::new());
     }
     for subnet in held_subnets(served, holds) {
-        // At its former position, so that an unchanged configuration is not written again.
+        // Insert the subnet at its former position, so that an unchanged configuration is not written again.
         let list = subnet_list(root, subnet.shared);
         list.insert(
             split_pointer(&subnet.pointer).1.min(list.len()),
@@ -29,7 +29,8 @@ pub(super) fn restore_held(root: &mut Value, served: &Value, holds: &Holds) {
             |it: &Value| reserved_address(it).is_some_and(|it| holds.overlaps(Prefix::single(it)));
         let served = items(&served["Dhcp4"]["reservations"]).iter().enumerate();
         let kept: Vec<_> = served.filter(|(_, it)| is_held(it)).collect();
-        // A MAC address can have only one global reservation.
+        // Also drop the drafted entries with the MAC address of a kept entry, because a MAC address can have only one
+        // global reservation.
         let macs: BTreeSet<String> = kept.iter().filter_map(|(_, it)| reserved_mac(it)).collect();
         list.retain(|it| !is_held(it) && reserved_mac(it).is_none_or(|mac| !macs.contains(&mac)));
         for (index, entry) in kept {
@@ -58,13 +59,14 @@ pub(crate) fn changed_subnets(draft: &FileDraft<'_>) -> BTreeSet<Prefix> {
         .collect()
 }
 
-/// Replaces an item of a list with any number of others.
+/// Replaces the list item at a JSON pointer with any number of other items.
 pub(super) fn replace_item(root: &mut Value, pointer: &str, others: Vec<Value>) {
     let (list, index) = split_pointer(pointer);
     as_list(root.pointer_mut(list).expect("the list exists")).splice(index..=index, others);
 }
 
-/// The `subnet4` of a shared network, or the main one for null. Either is created if it is missing.
+/// Returns the `subnet4` list of the shared network `shared`, or the top-level list if `shared` is null. Creates the
+/// list, and the shared network, if they are missing.
 pub(super) fn subnet_list<'a>(root: &'a mut Value, shared: &Value) -> &'a mut Vec<Value> {
     if root.is_array() {
         return as_list(root);

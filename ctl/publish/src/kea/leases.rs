@@ -1,4 +1,5 @@
-//! Keeps Kea's leases valid through changes of the plan, and advises where only the operator can.
+//! Keeps Kea's DHCP leases valid through changes of the address plan, and prints advice where only the operator can do
+//! that.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,8 +17,8 @@ use crate::warning::{Warnings, listed};
 /// The socket in Debian's configuration of Kea, for an output without a `control_socket`.
 const CONTROL_SOCKET_DEFAULT: &str = "/run/kea/kea4-ctrl-socket";
 
-/// The subnets of the drafted text whose addresses have another id in the served text. A host's lease under the former id keeps
-/// the host from its own address.
+/// Returns the subnets of the `drafted` file whose addresses have another subnet id in the `served` file. A host with a
+/// DHCP lease under the former id cannot get its own address.
 pub(super) fn renumbered_subnets(served: &str, drafted: &str, holds: &Holds) -> Vec<Prefix> {
     let (before, after) = (read_subnet_ids(served), read_subnet_ids(drafted));
     let changed = after
@@ -30,7 +31,8 @@ pub(super) fn renumbered_subnets(served: &str, drafted: &str, holds: &Holds) -> 
     renumbered.map(|(prefix, _)| *prefix).collect()
 }
 
-/// Lets Kea give each lease the id of the subnet that has its address now. Only a whole configuration can set that.
+/// Sets `"lease-checks": "fix"`, with which Kea gives each lease the id of the subnet that contains its address. Warns
+/// if the static file turns that off. Does nothing if `root` is only a list of subnets.
 pub(super) fn enable_lease_checks(root: &mut Value, file: &KeaFile, warnings: &mut Warnings) {
     if let Some(Value::Object(settings)) = root.get_mut("Dhcp4")
         && let Value::Object(checks) = settings.entry("sanity-checks").or_insert_with(|| json!({}))
@@ -45,7 +47,8 @@ pub(super) fn enable_lease_checks(root: &mut Value, file: &KeaFile, warnings: &m
     }
 }
 
-/// The advice for a list of subnets, which cannot set `lease-checks` itself.
+/// Returns the note that asks the operator to set `lease-checks`. It is for a generated file that is only a list of
+/// subnets, and so cannot contain that setting.
 pub(super) fn lease_checks_note(renumbered: &[Prefix]) -> String {
     format!(
         "Kea has the leases of {} under another subnet id; unless its configuration has \"sanity-checks\": {{\"lease-checks\": \"fix\"}}, add that, or fixed hosts get no address until those leases end",
@@ -53,7 +56,8 @@ pub(super) fn lease_checks_note(renumbered: &[Prefix]) -> String {
     )
 }
 
-/// The longest lease that a client of each subnet of a configuration can get, in seconds. A class may have clients in any subnet.
+/// The longest lease that a client of each subnet of a configuration can get, in seconds. The lease times of client
+/// classes count for every subnet, since a class may have clients in any subnet.
 pub(super) fn lease_times(root: &Value) -> BTreeMap<Prefix, u32> {
     const KEYS: [&str; 2] = ["valid-lifetime", "max-valid-lifetime"];
     let classes = items(&root["Dhcp4"]["client-classes"]).iter();

@@ -1,4 +1,5 @@
-//! Matches ipamd's subnets with the static ones, and holds those for which the result would be a guess.
+//! Matches ipamd's subnets with the subnets in Kea's static file. A subnet whose settings would be a guess is *held*:
+//! it keeps its old data.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -15,14 +16,14 @@ use crate::warning::Warnings;
 
 #[derive(Debug)]
 pub(super) struct Matching<'a> {
-    /// For each of ipamd's subnets that is not held, in order.
+    /// The static settings of each of ipamd's subnets, in order, except for the subnets in `holds`.
     pub(super) subnets: Vec<StaticSubnet<'a>>,
-    /// The static subnets that none of them uses.
+    /// The subnets of the static file that overlap none of ipamd's subnets.
     pub(super) alone: Vec<&'a KeaSubnet<'a>>,
     pub(super) holds: Holds,
 }
 
-/// The key of `Effect::SubnetAlone`.
+/// The key under which the baseline stores the `Effect::SubnetAlone` of a static subnet.
 pub(super) fn alone_key(prefix: Prefix) -> String {
     format!("subnet {prefix}")
 }
@@ -147,7 +148,8 @@ fn check_settings(
     Ok(())
 }
 
-/// Leaves the reservations of other `parts` to those. One without an address or a host may be for a client in any part.
+/// Keeps only the static reservations that belong to `subnet`, which is one of the `parts` of a split or merge. A
+/// reservation with neither an address nor a matching host stays in every part, since its client may be in any of them.
 fn take_own_reservations(
     subnet: &mut StaticSubnet<'_>,
     parts: &[Prefix],
@@ -186,7 +188,8 @@ fn take_own_reservations(
 }
 
 impl Matching<'_> {
-    /// Outside a shared network, an interface or a relay leads Kea to one subnet only.
+    /// Warns if the parts of a split subnet have the same interface or relay. Outside a shared network, Kea selects
+    /// only one subnet by an interface or relay.
     pub(super) fn warn_of_shared_selectors(&self, warnings: &mut Warnings) {
         let mut first_parts = HashMap::new();
         for subnet in &self.subnets {

@@ -1,7 +1,7 @@
 //! Drafts Kea's file: the operator's static file, with ipamd's subnets merged into it.
 //!
-//! The static file is a whole configuration or a list of subnets, and the result has the same form. Nothing that a subnet already
-//! inherits is repeated in it, so the precedence of the operator's client classes stays.
+//! The static file is a whole configuration or a list of subnets, and the result has the same form. A value that a
+//! subnet already inherits is not repeated in the subnet, where it would override the operator's client classes.
 
 mod effects;
 mod held;
@@ -42,7 +42,7 @@ use crate::hold::Holds;
 use crate::served::ServedDhcp;
 use crate::warning::Warnings;
 
-/// `socket` is the output's `control_socket`.
+/// Drafts the file of a Kea output. `socket` is the output's `control_socket`.
 pub(crate) fn render_kea_file<'a>(
     config: &'a KeaConfig,
     socket: Option<&Path>,
@@ -147,7 +147,8 @@ fn merge(
             &mut applied,
             warnings,
         );
-        // The entry takes the place of its first source, and the others go.
+        // Put the merged entry in the place of the first static subnet that it comes from, and remove the other static
+        // subnets that it comes from.
         let mut entry = Some(entry);
         for source in &statics.sources {
             replacements
@@ -180,7 +181,8 @@ fn warn_of_unused_pools(matching: &Matching<'_>, next: &ServedDhcp, warnings: &m
     }
 }
 
-/// For a recovery, to which a gap in a range would otherwise look free.
+/// Lists, in the file's first comment, the whole DHCP ranges that are published with gaps. A recovery that reads the
+/// file would otherwise take the gaps for free addresses.
 fn note_whole_ranges(
     draft: &mut FileDraft<'_>,
     subnets: &DhcpSubnets<'_>,

@@ -15,16 +15,16 @@ use crate::dhcp::DhcpSubnet;
 use crate::pool_options::PoolOptions;
 use crate::warning::{Severity, Warnings};
 
-/// What the pools and reservations of a subnet inherit.
+/// The DHCP options that the Kea pools and reservations of a subnet inherit.
 #[derive(Debug)]
 pub(super) struct SubnetOptions<'a> {
     scope: KeaSubnet<'a>,
-    /// Those that are known to have ipamd's value.
+    /// The inherited options that are known to have ipamd's value.
     inherited: DhcpOptions,
 }
 
 impl<'a> SubnetOptions<'a> {
-    /// Sets the options in the subnet's `entry`. A pool's setting overrides the static file.
+    /// Sets the DHCP options in the subnet's `entry`. The setting of an ipamd pool overrides the static file.
     pub(super) fn merge(
         statics: &'a StaticSubnet<'a>,
         subnet: &DhcpSubnet<'_>,
@@ -61,7 +61,8 @@ impl<'a> SubnetOptions<'a> {
                         let Some(own) = static_option(statics.file, &class.pointer, code) else {
                             continue;
                         };
-                        // `Effect::ClassOption` warns if clients of the class had its value before.
+                        // Print only a note here. `Effect::ClassOption` adds a warning if clients of the class had the
+                        // class's value before.
                         warnings.push_as(Severity::Note, own.at, format!("subnet {}: its {name} overrides {} of the class {}; if the class has clients there, give pool {} the global value, or else use --accept", scope.prefix, own.value["data"], class.value["name"], subnet.options.pool.name));
                     }
                     options.set(entry, code, value);
@@ -75,7 +76,8 @@ impl<'a> SubnetOptions<'a> {
         options
     }
 
-    /// Sets the options of a pool or a reservation. Its static ones stay, because ipamd has none for a single host or range.
+    /// Sets the DHCP options in the `entry` of a Kea pool or reservation. The entry's static options stay, because
+    /// ipamd has no options for a single host or range.
     pub(super) fn apply(
         &self,
         entry: &mut Value,
@@ -121,12 +123,12 @@ impl<'a> SubnetOptions<'a> {
     }
 }
 
-/// An entry of `option-data`.
+/// Builds the entry of Kea's `option-data` that sets an option to `value`.
 pub(crate) fn option_entry(code: OptionCode, value: &OptionValue) -> Value {
     if code != OptionCode::Routes {
         return json!({ "name": code.name(), "data": value.to_string() });
     }
-    // Kea before 2.6 does not know this option.
+    // Write the routes as hex bytes under the option's code, because Kea before 2.6 does not know this option.
     let mut digits = String::new();
     for byte in value.to_bytes() {
         write!(digits, "{byte:02X}").expect("writing to memory");
@@ -134,7 +136,8 @@ pub(crate) fn option_entry(code: OptionCode, value: &OptionValue) -> Value {
     json!({ "code": code as u8, "csv-format": false, "data": digits })
 }
 
-/// Whether a static entry gives clients the value. It may list further routers, or the routes in another order.
+/// Whether a static entry of `option-data` gives clients `value`. The entry may list further routers, or the routes in
+/// another order.
 pub(crate) fn agrees(entry: &Value, code: OptionCode, value: &OptionValue) -> bool {
     match (&option_value(code, entry), value) {
         (Some(OptionValue::Addresses(stated)), OptionValue::Addresses(wanted))

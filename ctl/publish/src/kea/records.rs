@@ -13,7 +13,7 @@ use crate::served::ServedDhcp;
 
 const OTHER_IDENTIFIERS: [&str; 5] = ["hw-address", "client-id", "duid", "circuit-id", "flex-id"];
 
-/// Nothing if the configuration is invalid.
+/// Returns the subnets, ranges and fixed hosts of a Kea configuration. An invalid configuration yields no subnets.
 pub(crate) fn served(root: &Value) -> ServedDhcp {
     let subnets = kea::subnets(root).unwrap_or_default();
     let all = |key| all_entries(root, key);
@@ -26,7 +26,8 @@ pub(crate) fn served(root: &Value) -> ServedDhcp {
     }
 }
 
-/// All `pools` or all `reservations`.
+/// Returns the items of the list `key`, which is `pools` or `reservations`, from every subnet and from the global
+/// scope.
 fn all_entries<'a>(root: &'a Value, key: &'a str) -> impl Iterator<Item = &'a Value> {
     let subnets = kea::subnets(root).into_iter().flatten().map(|it| it.own);
     subnets
@@ -34,7 +35,8 @@ fn all_entries<'a>(root: &'a Value, key: &'a str) -> impl Iterator<Item = &'a Va
         .flat_map(move |scope| items(&scope[key]))
 }
 
-/// Has no subnets if the configuration is invalid.
+/// Converts a Kea configuration to records that can be compared. The result has no subnets if the configuration is
+/// invalid.
 pub(crate) fn records(root: &Value) -> Records {
     let (mut records, global) = (Records::new(), &root["Dhcp4"]);
     add_record(&mut records, "Dhcp4".to_owned(), global, global);
@@ -78,7 +80,7 @@ fn add_record(records: &mut Records, name: String, object: &Value, global: &Valu
     records.insert(name, fields);
 }
 
-/// What messages call a pool or a reservation.
+/// Names a Kea pool or reservation for messages, such as `reservation aa:bb:cc:dd:ee:ff`.
 pub(super) fn describe(item: &Value) -> String {
     if let Some(range) = pool_range(item) {
         return format!("pool {range}");
@@ -94,7 +96,9 @@ pub(super) fn describe(item: &Value) -> String {
     )
 }
 
-/// An option that ipamd models is a field `option NAME`, with another for each flag. Any other option is one field as a whole.
+/// Converts an entry of `option-data` to fields that can be compared. An option that ipamd models becomes the field
+/// `option NAME`, plus a field for `always-send` if that is set. Any other option becomes one field with the whole
+/// entry.
 fn option_fields(entry: &Value, global: &Value) -> Vec<(String, String)> {
     let known =
         option_code(entry, global).and_then(|it| Some((it.name(), option_value(it, entry)?)));

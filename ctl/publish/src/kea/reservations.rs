@@ -12,21 +12,22 @@ use crate::dhcp::FixedHost;
 use crate::left_out::LeftOut;
 use crate::warning::Warnings;
 
-/// The keys whose values Kea only stores.
+/// The keys of Kea's configuration that hold remarks. Kea stores their values, but does not act on them.
 const REMARK_KEYS: [&str; 2] = ["comment", "user-context"];
 
-/// By JSON pointer, the static reservations that apply to a claim, with its address.
+/// Maps the JSON pointer of each static reservation that applies to a claim to that claim's address.
 pub(super) type AppliedReservations = HashMap<String, Address>;
 
 /// The reservations of a subnet, or the global ones.
 #[derive(Debug, Default)]
 pub(super) struct Reservations<'a> {
-    /// The sources of the first entries.
+    /// The reservations of the static file. `entries` starts with a copy of each, in the same order.
     statics: &'a [StaticEntry<'a>],
-    /// Each with the address of the claim that has it.
+    /// The reservations to publish, each with the address of the claim to which it applies, if any.
     entries: Vec<(Value, Option<Address>)>,
     by_mac: HashMap<String, usize>,
-    /// Only the static ones, because no two claims have one address.
+    /// The addresses of the static reservations, with their lines. The claims' addresses are not needed, because no two
+    /// claims have the same address.
     addresses: HashMap<Address, &'a Location>,
     /// Whether a static entry that gives its client nothing is published.
     keeps_bare: bool,
@@ -53,7 +54,8 @@ impl<'a> Reservations<'a> {
         self.by_mac.contains_key(mac)
     }
 
-    /// The host's entry, with its line if it is a static one.
+    /// Adds a host's reservation, or merges the host into the static reservation with its MAC address. Returns the
+    /// entry, and its line if it comes from the static file.
     pub(super) fn add<'b>(
         &'b mut self,
         host: &FixedHost<'b>,
@@ -96,7 +98,7 @@ impl<'a> Reservations<'a> {
         Ok((entry, at))
     }
 
-    /// The static entries with an address and no claim's MAC address.
+    /// The static reservations that state an address and apply to no claim, each with its line.
     pub(super) fn without_claim(&mut self) -> impl Iterator<Item = (&mut Value, &Location)> {
         let entries = self.entries.iter_mut().zip(self.statics);
         let entries = entries
@@ -118,8 +120,8 @@ impl<'a> Reservations<'a> {
     }
 }
 
-/// Whether a static reservation that gives its client nothing may still have a purpose. It puts the client into the class `KNOWN`,
-/// and only a whole configuration shows that nothing tests for that class.
+/// Whether to publish static reservations that give their client nothing. Such a reservation still puts the client into
+/// Kea's class `KNOWN`, and only a whole configuration can show that nothing tests for that class.
 pub(super) fn keeps_bare_reservations(config: &Value) -> bool {
     !config.is_object() || mentions_known_class(config)
 }
@@ -129,7 +131,8 @@ fn mentions_known_class(value: &Value) -> bool {
         Value::Array(list) => list.iter().any(mentions_known_class),
         Value::Object(object) => object.iter().any(|(key, value)| match value {
             _ if REMARK_KEYS.contains(&key.as_str()) => false,
-            // An expression may also test for the class with the keywords `known` and `unknown`.
+            // Ignore case in a `test` expression, which may also test for the class with the keywords `known` and
+            // `unknown`.
             Value::String(text) if key == "test" => text.to_ascii_uppercase().contains("KNOWN"),
             _ => mentions_known_class(value),
         }),
@@ -148,15 +151,16 @@ pub(super) fn is_void(entry: &Value, keeps_bare_reservations: bool) -> bool {
         (_, Value::Array(list)) => list.is_empty(),
         _ => false,
     };
-    // An empty `hostname` only suppresses the name of a claim.
+    // A reservation with an empty `hostname` is left out even if other empty ones are kept: it exists only to suppress
+    // the name of a claim.
     (entry["hostname"] == "" || !keeps_bare_reservations)
         && entry
             .as_object()
             .is_some_and(|it| it.iter().all(gives_nothing))
 }
 
-/// Whether a static reservation gives its client only a host name. A migration leaves such an entry for each short name, and no
-/// client is harmed when it stops applying.
+/// Whether a static reservation gives its client only a host name. A migration leaves such an entry for each short
+/// name, and no client is harmed when the entry stops applying.
 pub(super) fn has_only_host_name(entry: &Value) -> bool {
     let mut keys = entry.as_object().into_iter().flat_map(|it| it.keys());
     entry["hostname"].is_string()
@@ -165,7 +169,8 @@ pub(super) fn has_only_host_name(entry: &Value) -> bool {
         })
 }
 
-/// The `hostname` from which Kea makes this full name. A trailing dot says that it needs no suffix.
+/// Returns the `hostname` that a reservation needs so that Kea gives its client the full DNS name `name`. A trailing
+/// dot tells Kea to append no suffix.
 pub(crate) fn host_name(name: &str, scope: &KeaSubnet<'_>) -> String {
     let short = match scope.qualifying_suffix() {
         Some(suffix) => name

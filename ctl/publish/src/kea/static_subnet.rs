@@ -1,6 +1,6 @@
-//! The static settings of one of ipamd's subnets, and their lines.
+//! The settings that Kea's static file has for one of ipamd's subnets, and their lines in that file.
 //!
-//! After a split, resize or merge, they come from the static subnets that it overlaps.
+//! After a split, resize or merge, the settings come from the static subnets that ipamd's subnet overlaps.
 
 use std::collections::BTreeMap;
 use std::iter::successors;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::pool_options::netmask;
 
-/// The keys of a subnet or pool that give its clients nothing.
+/// The keys of a Kea subnet or pool that `settings_of` does not count as parameters for its clients.
 const NOT_SETTINGS: [&str; 9] = [
     "subnet",
     "pool",
@@ -38,11 +38,12 @@ pub(super) struct StaticEntry<'a> {
 pub(super) struct StaticSubnet<'a> {
     pub(super) file: &'a KeaFile,
     pub(super) prefix: Prefix,
-    /// They have the same settings. Empty if the static file has nothing for it.
+    /// The subnets of the static file from which this subnet takes its settings. They all have the same settings. Empty
+    /// if the static file has nothing for this subnet.
     pub(super) sources: Vec<&'a KeaSubnet<'a>>,
     pub(super) pools: Vec<StaticEntry<'a>>,
     pub(super) reservations: Vec<StaticEntry<'a>>,
-    /// Its object, without pools and reservations.
+    /// The subnet's JSON object, without pools and reservations.
     own: Value,
 }
 
@@ -66,7 +67,8 @@ pub(super) fn static_entries<'a>(
 }
 
 impl<'a> StaticSubnet<'a> {
-    /// Has all pools and reservations of the sources.
+    /// Creates the static settings of ipamd's subnet `prefix`, with all pools and reservations of the static subnets
+    /// `sources`.
     pub(super) fn new(file: &'a KeaFile, prefix: Prefix, sources: Vec<&'a KeaSubnet<'a>>) -> Self {
         let entries = |key| {
             sources
@@ -98,14 +100,15 @@ impl<'a> StaticSubnet<'a> {
         }
     }
 
-    /// Whether its addresses may have leases under another id.
+    /// Whether a split, resize or merge may have changed the subnet's id, so that its addresses may have DHCP leases
+    /// under another id.
     pub(super) fn has_new_id(&self) -> bool {
         self.sources.iter().any(|it| {
             it.prefix != self.prefix && (it.own["id"].is_null() || it.own["id"] != self.own["id"])
         })
     }
 
-    /// What its clients get besides the global settings.
+    /// The parameters, options and shared network that the subnet's clients get besides the global settings, by name.
     pub(super) fn settings(&self) -> BTreeMap<String, String> {
         let mut settings = settings_of(&self.own);
         settings.extend(
@@ -117,7 +120,8 @@ impl<'a> StaticSubnet<'a> {
         settings
     }
 
-    /// The line of the nearest of these parameters, or else of the subnet.
+    /// Returns the line that sets one of `keys` in the innermost scope around the subnet, or else the subnet's own
+    /// line.
     pub(super) fn locate_parameter(&self, keys: &[&str]) -> &'a Location {
         let own = self.scope().pointer;
         let mut pointers =
@@ -126,13 +130,13 @@ impl<'a> StaticSubnet<'a> {
         self.file.location(pointer.as_ref().unwrap_or(&own))
     }
 
-    /// The line of its own or inherited option.
+    /// Returns the line of the static file that sets the option for this subnet, directly or by inheritance.
     pub(super) fn locate_option(&self, code: OptionCode) -> Option<&'a Location> {
         enclosing(&self.scope().pointer).find_map(|it| Some(static_option(self.file, it, code)?.at))
     }
 }
 
-/// An option of the object at a JSON pointer.
+/// Finds the option `code` in the `option-data` of the object at a JSON pointer.
 pub(super) fn static_option<'a>(
     file: &'a KeaFile,
     object: &str,
@@ -150,7 +154,7 @@ pub(super) fn settings_of(object: &Value) -> BTreeMap<String, String> {
         .map(|(key, value)| (key.clone(), value.to_string()))
         .collect();
     for option in items(&object["option-data"]) {
-        // One name or code can occur in several spaces.
+        // Append instead of replacing, because one name or code can occur in several option spaces.
         *settings.entry(option_name(option)).or_default() += &option.to_string();
     }
     settings
@@ -166,9 +170,10 @@ fn enclosing(pointer: &str) -> impl Iterator<Item = &str> {
     successors(Some(pointer), |it| Some(it.rsplit_once('/')?.0))
 }
 
-/// A static subnet's own settings, with those that depend on its CIDR changed for another one.
+/// Returns a static subnet's own settings for use in the subnet `prefix`. The settings that depend on the CIDR, such as
+/// relays, routers and the netmask, are adapted to `prefix`.
 fn adapted(source: &KeaSubnet<'_>, prefix: Prefix) -> Value {
-    // Of the parts of a split, the first keeps the id.
+    // After a split, only the part with the static subnet's first address keeps the id.
     let keeps_id = prefix.contains_address(source.prefix.first());
     let members = source.own.as_object().into_iter().flatten();
     let members = members.filter(|(key, _)| {

@@ -14,10 +14,11 @@ use crate::left_out::LeftOut;
 use crate::pool_options::as_ipv4;
 use crate::warning::{Warnings, listed};
 
-/// Kea reads 0 as "choose an id", and refuses 2^32 − 1.
+/// The largest subnet id that Kea accepts: it refuses 2^32 − 1. The smallest is 1, because Kea reads 0 as "choose an
+/// id".
 const SUBNET_ID_MAX: u32 = u32::MAX - 1;
 
-/// What applies to the merge of every subnet.
+/// The settings that apply to the merge of every subnet with Kea's static file.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct MergeSettings {
     /// The output's `lease_seconds`.
@@ -76,7 +77,8 @@ pub(super) fn merge_subnet(
     entry
 }
 
-/// Names the static parameters that undo ipamd's settings, or that those undo.
+/// Warns if a parameter of the static file makes Kea ignore the claims' reservations, or if the output's
+/// `lease_seconds` overrides the static lease time.
 fn warn_of_parameters(
     statics: &StaticSubnet<'_>,
     subnet: &DhcpSubnet<'_>,
@@ -111,7 +113,8 @@ fn warn_of_parameters(
     }
 }
 
-/// The options of a static pool do not reach the fixed hosts outside it.
+/// Warns of fixed hosts that get no router because the static file sets routers only in Kea pools. A Kea pool's options
+/// do not reach the hosts outside that pool.
 fn warn_of_hosts_without_router(
     statics: &StaticSubnet<'_>,
     subnet: &DhcpSubnet<'_>,
@@ -147,7 +150,8 @@ fn warn_of_hosts_without_router(
 fn with_parameters(scope: &KeaSubnet<'_>, lease_seconds: Option<u32>) -> Value {
     let mut entry = scope.own.clone();
     if entry["id"].as_u64().unwrap_or(0) == 0 {
-        // Leases refer to the id. The network address needs no stored state, and survives a pool's rename.
+        // Use the network address as the subnet id. DHCP leases refer to the id, so it must be stable: the network
+        // address needs no stored state, and survives a pool's rename.
         entry["id"] = as_ipv4(scope.prefix.first())
             .map(|it| it.to_bits().clamp(1, SUBNET_ID_MAX))
             .into();
@@ -157,14 +161,16 @@ fn with_parameters(scope: &KeaSubnet<'_>, lease_seconds: Option<u32>) -> Value {
     {
         entry["valid-lifetime"] = lease_seconds.unwrap_or(LEASE_SECONDS_DEFAULT).into();
     }
-    // Otherwise a host that changes its client identifier, as after a network boot, loses its address until the lease ends.
+    // Identify clients by their MAC address alone. Otherwise a host that changes its client identifier, as after a
+    // network boot, loses its address until its DHCP lease ends.
     if scope.parameter("match-client-id").is_none() {
         entry["match-client-id"] = false.into();
     }
     entry
 }
 
-/// ipamd decides which addresses are leased. A static pool adds its settings to those that lie in it.
+/// Builds the subnet's `pools` list. ipamd decides which addresses are leased, and a pool of the static file adds its
+/// settings to the leased addresses that it contains.
 fn merge_pools(
     statics: &StaticSubnet<'_>,
     subnet: &DhcpSubnet<'_>,
@@ -173,7 +179,8 @@ fn merge_pools(
     warnings: &mut Warnings,
 ) -> Vec<Value> {
     let scope = statics.scope();
-    // Only a whole configuration shows that a range may contain reservations.
+    // Leave reserved addresses inside the ranges only if Kea is known to protect them there. A static file that is only
+    // a list of subnets cannot show that.
     let is_protected = scope.global.is_object() && scope.protects_reservations_in_ranges();
     let ranges = subnet.ranges_with(
         reservations
@@ -205,7 +212,8 @@ fn merge_pools(
     pools
 }
 
-/// Kea before 3.0 appends its suffix even to a name that ends in a dot. The suffix can go if no other client needs it.
+/// Clears the subnet's `ddns-qualifying-suffix` if claims have full host names and no other client needs the suffix. If
+/// another client needs it, warns instead. Kea before 3.0 appends the suffix even to a name that ends in a dot.
 fn keep_full_names(statics: &StaticSubnet<'_>, entry: &mut Value, warnings: &mut Warnings) {
     let scope = statics.scope();
     let has_full_name = |it: &&Value| {

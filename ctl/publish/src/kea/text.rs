@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use crate::draft::generated_text;
 use crate::served::ServedDhcp;
 
-/// These keys come first, because a line's beginning identifies its record.
+/// The keys that are printed first in a JSON object, because a line's beginning identifies its record.
 const FIRST_KEYS: [&str; 5] = ["subnet", "pool", "hw-address", "ip-address", "name"];
-/// These come last, and each of their items starts a line.
+/// The keys of the lists that are printed last in a JSON object, with each item on a new line.
 const LIST_KEYS: [&str; 4] = ["pools", "reservations", "shared-networks", "subnet4"];
 
 /// Prints JSON with a line for each subnet, pool and reservation.
@@ -55,7 +55,7 @@ impl Display for OneRecordPerLine<'_> {
     }
 }
 
-/// Nearly all strings need no escape, and are much faster to copy than to serialize.
+/// Writes a JSON string. Nearly all strings need no escapes, and copying those is much faster than serializing them.
 fn write_string(text: &str, f: &mut Formatter<'_>) -> fmt::Result {
     if text.bytes().any(|it| matches!(it, ..b' ' | b'"' | b'\\')) {
         return Value::from(text).fmt(f);
@@ -65,14 +65,15 @@ fn write_string(text: &str, f: &mut Formatter<'_>) -> fmt::Result {
         .try_for_each(|it| f.write_str(it))
 }
 
-/// The content of a published file; null for any other text.
+/// Parses the JSON of a published file. Returns null for any other text.
 pub(crate) fn parse_published(text: &str) -> Value {
     generated_text(text)
         .and_then(|it| serde_json::from_str(it).ok())
         .unwrap_or_default()
 }
 
-/// The addresses of a published file, from the beginnings of its lines. That is several times faster than parsing it.
+/// Reads the subnets, ranges and hosts of a published file from the beginnings of its lines, which is several times
+/// faster than parsing its JSON.
 pub(super) fn read_served(text: &str) -> ServedDhcp {
     let (mut served, mut hosts) = (ServedDhcp::default(), Vec::new());
     for line in generated_text(text).unwrap_or_default().lines() {
@@ -101,7 +102,8 @@ pub(super) fn read_subnet_ids(text: &str) -> BTreeMap<Prefix, &str> {
     let lines = generated_text(text).unwrap_or_default().lines();
     let ids = lines.filter_map(|line| {
         let (cidr, rest) = line.strip_prefix("{\"subnet\": \"")?.split_once('"')?;
-        // Only the subnet's own keys are followed by a space.
+        // This pattern cannot match a nested `id`, because only the subnet's own keys are printed with a space after
+        // the colon.
         let id = rest.split_once(", \"id\": ")?.1.split([',', '}']).next()?;
         Some((parse_network(cidr)?, id))
     });
@@ -116,7 +118,7 @@ pub(crate) fn named_host(line: &str) -> Option<(Address, &str)> {
     (!name.is_empty()).then_some((address, name))
 }
 
-/// Whether a copy of the configuration must not be readable for everybody.
+/// Whether the configuration contains a password or secret, so that a copy of it must not be world-readable.
 pub(crate) fn has_credentials(value: &Value) -> bool {
     match value {
         Value::Array(list) => list.iter().any(has_credentials),

@@ -22,12 +22,13 @@ struct MigratedZone<'a> {
     config: &'a ZoneConfig,
     original: ZoneFile,
     moved: BTreeSet<String>,
-    /// A line for each PTR record of a claim that the original lacks.
+    /// An `ipamd-omit` comment line for each PTR record that a claim would add to the original zone.
     omissions: Vec<String>,
 }
 
-/// Starts without any host record, and takes back those that the claims do not reproduce. A record that comes back can displace
-/// another, so this repeats until nothing changes.
+/// Drafts the static file of each zone that has an original file. Starts without any host record, and puts back the
+/// records that the claims do not reproduce. A record that is put back can displace a claim's record, so this repeats
+/// until nothing changes.
 pub(super) fn static_files<'a>(
     configs: &'a [ZoneConfig],
     selection: &InventorySelection<'_>,
@@ -91,7 +92,7 @@ impl<'a> MigratedZone<'a> {
     }
 
     fn static_text(&self) -> String {
-        // The output of a zone transfer ends with a second SOA record.
+        // Drop a second SOA record, with which the output of a zone transfer ends.
         let mut soa_records = self.original.records.iter().filter(|it| it.kind == "SOA");
         let repeated = soa_records.nth(1).map(|it| &it.at);
         self.original
@@ -109,7 +110,8 @@ impl<'a> MigratedZone<'a> {
         StaticZone::parse(path, &self.static_text(), name)
     }
 
-    /// Takes back each name with a record that is not among those of the claims, and returns whether there was one.
+    /// Puts a name back into the static file if the claims' `published` records do not reproduce all of its host
+    /// records. Returns whether any name was put back.
     fn keep_only(&mut self, published: &[ZoneRecord]) -> Result<bool, OtherTtl> {
         let ZoneConfig {
             name, ttl_seconds, ..
@@ -189,7 +191,8 @@ impl<'a> MigratedZone<'a> {
     }
 }
 
-/// A record here is all records of one name and type, since a client gets them together.
+/// Returns the records of the original zone and of the draft, for comparison. All DNS records of one name and type
+/// count as one record, since a client gets them together.
 pub(super) fn records_before_and_after(
     original: &Path,
     draft: &FileDraft<'_>,
@@ -216,7 +219,8 @@ pub(super) fn records_before_and_after(
             counted(lowered.len(), "record")
         ));
     }
-    // A new name takes its answers from the wildcard.
+    // If the original has a wildcard, count a new name as changed and not as added, because the wildcard answered for
+    // that name.
     let owners: HashSet<&String> = old.iter().map(|it| &it.owner).collect();
     if owners.contains(&format!("*.{apex}")) {
         for record in new.iter().filter(|it| !owners.contains(&it.owner)) {

@@ -100,7 +100,8 @@ pub(super) fn static_file<'a>(
     }))
 }
 
-/// Leases refer to these ids.
+/// Returns the subnets that state no id, each with the id that Kea assigns to it. Existing DHCP leases refer to these
+/// ids.
 fn automatic_ids<'a>(
     subnets: &'a [KeaSubnet<'a>],
 ) -> impl Iterator<Item = (&'a KeaSubnet<'a>, u32)> {
@@ -110,7 +111,7 @@ fn automatic_ids<'a>(
         .zip(1..)
 }
 
-/// Removes the pools and options that `publish` would write in the same way.
+/// Returns the edits that remove the Kea pools and options which `publish` would write in the same way.
 fn pool_and_option_edits(scope: &KeaSubnet<'_>, subnet: &DhcpSubnet<'_>) -> Vec<TextEdit> {
     let ranges = Range::coalesce(subnet.whole_ranges.iter().map(|(range, _)| *range));
     let is_own_pool = |pool: &Value| {
@@ -155,7 +156,8 @@ fn pool_and_option_edits(scope: &KeaSubnet<'_>, subnet: &DhcpSubnet<'_>) -> Vec<
     edits
 }
 
-/// Reduces the reservations of the subnet's hosts to what their claims lack. Returns their number.
+/// Adds edits that reduce each reservation of the subnet's hosts to the settings that the host's claim does not supply.
+/// Returns the number of these reservations.
 fn add_reservation_edits(
     scope: &KeaSubnet<'_>,
     subnet: &DhcpSubnet<'_>,
@@ -182,10 +184,11 @@ fn add_reservation_edits(
                 .or_default()
                 .push(index);
         }
-        // A host without a global entry would go to the subnet.
+        // Keep an entry for a global reservation if the subnet also uses its own reservations. Without that entry,
+        // `publish` would put the host into the subnet's list.
         let needs_entry = base != scope.pointer && scope.uses_own_reservations();
         for host in &subnet.hosts {
-            // Several reservations of one address stay together.
+            // Leave the reservations unchanged if several have this address.
             let Some(&[index]) = indexes.get(&Some(host.address)).map(Vec::as_slice) else {
                 continue;
             };
@@ -228,7 +231,8 @@ pub(super) fn records_before_and_after(
     Ok([before, after].map(|it| records(&with_implicit_values(&it))))
 }
 
-/// States in each subnet what `publish` may state there, so that it does not matter where a value comes from.
+/// Returns a copy of the configuration in which each subnet states its id, and the inherited or default values that
+/// `publish` may write there. The comparison then does not depend on where a value comes from.
 fn with_implicit_values(root: &Value) -> Value {
     let (mut copy, subnets) = (root.clone(), kea::subnets(root).unwrap_or_default());
     let mut set = |pointer: &str, key: &str, value| {

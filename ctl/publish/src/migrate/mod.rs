@@ -1,7 +1,7 @@
-//! Moves a server from its original files to published ones.
+//! Migrates a DNS or DHCP server from its original, hand-written files to published files.
 //!
-//! A static file is the original without what ipamd publishes in the same way. The comparison does not rely on that: it parses the
-//! text that would be published.
+//! `--write-static` writes each static file: the original without what ipamd publishes in the same way. `--compare`
+//! does not trust that step: it parses the text that would be published, and compares that with the original.
 
 mod dns;
 mod error;
@@ -23,7 +23,8 @@ use crate::inventory::InventorySelection;
 use crate::render::render_output;
 use crate::warning::Warnings;
 
-/// Writes the static files of the originals. None is written if one would replace the operator's work.
+/// Writes a static file for each original file of the output. Writes nothing if any static file already exists with
+/// other content.
 pub(crate) fn write_static_files(
     output: &OutputConfig,
     selection: &InventorySelection<'_>,

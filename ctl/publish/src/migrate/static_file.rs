@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 #[derive(Debug)]
 pub(super) struct StaticFileDraft<'a> {
     pub(super) path: &'a Path,
-    /// Byte text.
+    /// The file's content, with one character for each byte (`ctl_servers::source`).
     pub(super) text: String,
-    /// The original, if it has credentials.
+    /// The original file, if it contains credentials. A new static file then gets the original's owner and mode, unless
+    /// the original is world-readable.
     pub(super) access_from: Option<&'a Path>,
     pub(super) summary: String,
     pub(super) remarks: Vec<String>,

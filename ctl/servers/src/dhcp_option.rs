@@ -8,10 +8,10 @@ use ipam_types::prefix::{Address, Prefix};
 
 use crate::names::parse_zone_name;
 
-/// At most one value for each option.
+/// A set of DHCP options, with at most one value for each.
 pub type DhcpOptions = BTreeMap<OptionCode, OptionValue>;
 
-/// An option of RFC 2132, RFC 3397 or RFC 3442.
+/// The code of a DHCP option that ipamd models (RFC 2132, RFC 3397 and RFC 3442).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OptionCode {
     /// The gateways, in order of preference.
@@ -28,7 +28,7 @@ pub enum OptionCode {
     Routes = 121,
 }
 
-/// An option's value. No text in it needs an escape in any file.
+/// The value of a DHCP option. No text in the value needs escaping in any server's file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OptionValue {
     /// Routers or name servers.
@@ -52,7 +52,7 @@ impl OptionCode {
         Self::Routes,
     ];
 
-    /// Its name in Kea and ISC dhcpd.
+    /// The option's name in the configuration of Kea and ISC dhcpd.
     pub fn name(self) -> &'static str {
         match self {
             Self::Routers => "routers",
@@ -64,7 +64,8 @@ impl OptionCode {
         }
     }
 
-    /// Parses values that are separated by commas. Routes are `DESTINATION - NEXT_HOP`, or the option's bytes as numbers.
+    /// Parses the option's value from a comma-separated list. Routes are written as `DESTINATION - NEXT_HOP`, or as the
+    /// option's bytes in decimal.
     pub fn parse_list(self, text: &str) -> Option<OptionValue> {
         fn each<T>(text: &str, parse: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
             text.split(',').map(str::trim).map(parse).collect()
@@ -86,7 +87,8 @@ impl OptionCode {
         })
     }
 
-    /// Parses the bytes of the option in a packet. Those of a search list are not understood.
+    /// Parses the option's bytes as they appear in a DHCP packet. Returns `None` for invalid bytes, and for a search
+    /// list, whose encoding is not supported.
     pub fn parse_bytes(self, mut bytes: &[u8]) -> Option<OptionValue> {
         match (self, bytes.as_chunks::<4>()) {
             (Self::Routers | Self::NameServers, (addresses @ [_, ..], [])) => Some(
@@ -115,7 +117,7 @@ impl OptionCode {
 }
 
 impl OptionValue {
-    /// Its bytes in a packet. Names are encoded as in a search list, without compression.
+    /// Encodes the value as in a DHCP packet. Names are encoded as in a search list, without compression.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         match self {
@@ -140,7 +142,7 @@ impl OptionValue {
         bytes
     }
 
-    /// Its items as text. A route is two: its destination and its next hop.
+    /// The value's items as text. Each route yields two items: its destination and its next hop.
     pub fn items(&self) -> Vec<String> {
         match self {
             Self::Addresses(addresses) => addresses.iter().map(ToString::to_string).collect(),

@@ -3,7 +3,7 @@
 use ipam_types::command::Range;
 use ipam_types::prefix::Prefix;
 
-/// Starts the placeholder host of an address that has left a dynamic range.
+/// The start of a placeholder line in dnsmasq's hosts file. The line blocks an address that has left a dynamic range.
 pub const FORMER_RANGE_PREFIX: &str = "id:ipamd-former-";
 
 /// The subnet and the dynamic range in a `# needs:` line of the options file.

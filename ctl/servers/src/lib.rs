@@ -9,5 +9,5 @@ pub mod names;
 pub mod source;
 pub mod zone;
 
-/// The label that makes a reservation a dynamic range of DHCP. Its value is ignored.
+/// The label that makes a claim with `purpose: Reservation` a dynamic DHCP range. The label's value is ignored.
 pub const DHCP_RANGE_LABEL: &str = "dhcp-range";

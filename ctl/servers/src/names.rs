@@ -7,7 +7,7 @@ use api::host_labels::parse_dns_name;
 use ipam_types::command::Range;
 use ipam_types::prefix::{Address, Prefix};
 
-/// A domain that consists of host labels. Unlike a host's name, it may have a single label.
+/// Parses a domain whose labels must be valid in a host name. Unlike a host's name, the domain may have a single label.
 pub fn parse_domain(text: &str) -> Result<String, String> {
     const DUMMY_PARENT_DOMAIN: &str = ".x";
     let domain = text.strip_suffix('.').unwrap_or(text);
@@ -48,7 +48,8 @@ pub fn reverse_name(address: Address) -> String {
     }
 }
 
-/// The reverse zone of exactly this block, if the block ends at a label.
+/// The name of the reverse zone that covers exactly this block. `None` unless the prefix length is a multiple of 8 in
+/// IPv4, or of 4 in IPv6.
 fn reverse_zone(block: Prefix) -> Option<String> {
     let label_bits = if block.first().is_ipv4() { 8 } else { 4 };
     let host_bits = block.family().bits() - block.length();
@@ -58,7 +59,7 @@ fn reverse_zone(block: Prefix) -> Option<String> {
     ends_at_label.then(|| zone.to_owned())
 }
 
-/// Whether the name lies in one of the two reverse trees.
+/// Whether the name lies in `in-addr.arpa` or `ip6.arpa`.
 pub fn is_reverse_dns_name(name: &str) -> bool {
     name.strip_suffix("arpa").is_some()
         && name_and_parent_domains(name).any(|domain| matches!(domain, "in-addr.arpa" | "ip6.arpa"))
@@ -93,7 +94,8 @@ pub fn classless_zone_range(zone: &str) -> Option<Range> {
         last: last.into(),
     });
     let block = |length| Prefix::new(first.into(), length).ok().map(Range::from);
-    // `0-31` is a range, because that is a block too. `0-25` is not.
+    // `FIRST-LAST` and `FIRST-LENGTH` look alike, so prefer the range if it is an aligned block. `0-31` is thus the
+    // range 0 to 31, but `0-25` means `0/25`.
     let aligned = range.filter(|_| (24..=32).any(|length| block(length) == range));
     aligned.or(block(second).filter(|_| second > 24)).or(range)
 }

@@ -1,7 +1,7 @@
-//! Reads a server's files and those that they include.
+//! Reads a server's files and the files that they include.
 //!
-//! Servers read bytes, in no particular encoding. So does this crate: in *byte text*, each character stands for one byte of the
-//! file, and text that is copied to another file keeps its bytes.
+//! Servers read bytes, in no particular encoding. So does this crate: in *byte text*, each character stands for one
+//! byte of the file, and text that is copied to another file keeps its bytes.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -15,12 +15,13 @@ use encoding_rs::{Encoding, UTF_8, mem};
 /// The end of the comment that precedes the records in every published file.
 pub const GENERATED_MARKER: &str =
     " ipamctl publish wrote the following lines. Do not edit them.\n";
-/// In Kea's file, starts that comment with the DHCP ranges that its pools show only in part. A semicolon ends the list.
+/// The start of the first comment in Kea's published file, if Kea's pools cover some DHCP ranges only in part. The
+/// whole ranges follow, and a semicolon ends the list.
 pub const WHOLE_RANGES_PREFIX: &str = "# DHCP ranges with gaps: ";
-/// For a file with all that it includes.
+/// The most bytes that are read from one file, and from all files that a main file includes.
 const BYTES_MAX: usize = 256 << 20;
 const INCLUDED_FILES_MAX: usize = 10_000;
-/// Kea's limit.
+/// How deeply includes may be nested. This is the same limit as Kea's.
 const INCLUDE_DEPTH_MAX: usize = 10;
 
 /// A line of a file.
@@ -28,7 +29,7 @@ const INCLUDE_DEPTH_MAX: usize = 10;
 pub struct Location {
     /// The file's path.
     pub file: Arc<str>,
-    /// From 1.
+    /// The line number, counted from 1.
     pub line: u64,
 }
 
@@ -36,7 +37,7 @@ pub struct Location {
 #[derive(Debug)]
 pub struct Includes {
     directory: PathBuf,
-    /// Those that were read.
+    /// The paths of the included files that have been read.
     pub paths: Vec<PathBuf>,
     bytes: usize,
 }
@@ -50,7 +51,7 @@ impl Location {
         }
     }
 
-    /// Moves past some text.
+    /// Advances the line number by the number of line breaks in `text`.
     pub fn advance(&mut self, text: &str) {
         self.line += text.matches('\n').count() as u64;
     }
@@ -63,7 +64,8 @@ impl fmt::Display for Location {
 }
 
 impl Includes {
-    /// None yet. Relative paths start at the main file's directory, since the server's working directory is unknown.
+    /// Creates an empty list of includes for the file `main`. Relative paths start at that file's directory, since the
+    /// server's working directory is unknown.
     pub fn of(main: &Path) -> Self {
         Self {
             directory: main.parent().unwrap_or(main).to_owned(),
@@ -72,7 +74,8 @@ impl Includes {
         }
     }
 
-    /// The start and the byte text of a file that is included from `depth` levels below the main file.
+    /// Reads a file that is included from `depth` levels below the main file. Returns the location of its first line,
+    /// and its text with one character for each byte.
     pub fn read(&mut self, name: &str, depth: usize) -> Result<(Location, String), String> {
         if depth >= INCLUDE_DEPTH_MAX {
             return Err(format!(
@@ -100,13 +103,13 @@ pub fn with_include_remedy(reason: impl fmt::Display) -> String {
     format!("{reason}; correct that line, or comment it out")
 }
 
-/// The byte text of a file.
+/// Reads a file as byte text, in which each character stands for one byte.
 pub fn read_file(path: &Path) -> Result<String, String> {
     let text = File::open(path).and_then(read_all);
     text.map_err(|error| format!("cannot read {}: {error}", path.display()))
 }
 
-/// The byte text of a stream.
+/// Reads a stream as byte text, in which each character stands for one byte.
 pub fn read_all(source: impl Read) -> std::io::Result<String> {
     let mut bytes = Vec::new();
     source.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
@@ -116,8 +119,8 @@ pub fn read_all(source: impl Read) -> std::io::Result<String> {
     Ok(from_bytes(&bytes))
 }
 
-/// Converts to byte text, and undoes what an editor may have done but no server reads: a byte order mark, UTF-16, or lines that
-/// end in CR alone.
+/// Converts bytes to byte text, in which each character stands for one byte. Also undoes what an editor may have added
+/// but no server reads: a byte order mark, UTF-16, or lines that end in CR alone.
 pub fn from_bytes(bytes: &[u8]) -> String {
     let text = match Encoding::for_bom(bytes) {
         None => mem::decode_latin1(bytes).into_owned(),
@@ -133,12 +136,13 @@ pub fn from_bytes(bytes: &[u8]) -> String {
     }
 }
 
-/// The bytes of byte text.
+/// Converts byte text, in which each character stands for one byte, back to bytes.
 pub fn to_bytes(text: &str) -> Cow<'_, [u8]> {
     mem::encode_latin1_lossy(text)
 }
 
-/// Byte text for people: as UTF-8 if it is valid, and otherwise as Latin-1.
+/// Decodes byte text (one character for each byte) for display: as UTF-8 if the bytes are valid UTF-8, and otherwise as
+/// Latin-1.
 pub fn readable(text: &str) -> String {
     let bytes: Option<Vec<u8>> = text.chars().map(|it| u8::try_from(it).ok()).collect();
     let decoded = bytes.and_then(|bytes| String::from_utf8(bytes).ok());

@@ -1,4 +1,5 @@
-//! Reads the configuration of `kea-dhcp4`: `syntax` its JSON dialect, and `scope` what applies to a subnet.
+//! Reads the configuration of `kea-dhcp4`. `syntax` parses Kea's JSON dialect, and `scope` finds the settings that
+//! apply to a subnet.
 
 mod scope;
 mod syntax;

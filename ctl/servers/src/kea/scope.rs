@@ -10,19 +10,20 @@ use crate::dhcp_option::{OptionCode, OptionValue};
 /// An entry of a `subnet4` list.
 #[derive(Debug, Clone)]
 pub struct KeaSubnet<'a> {
-    /// Its JSON pointer.
+    /// The JSON pointer of the subnet's entry, such as `/Dhcp4/subnet4/0`.
     pub pointer: String,
-    /// Its network.
+    /// The subnet's CIDR.
     pub prefix: Prefix,
-    /// Its own object.
+    /// The subnet's own JSON object.
     pub own: &'a Value,
-    /// Its shared network, or null.
+    /// The JSON object of the shared network that contains the subnet, or null.
     pub shared: &'a Value,
-    /// The value of `Dhcp4`, or null.
+    /// The global settings: the value of `Dhcp4`. Null if the file is only a list of subnets.
     pub global: &'a Value,
 }
 
-/// The subnets of a whole configuration or of a bare `subnet4` list, in the order in which Kea 2.2 numbers those without an id.
+/// The subnets of a whole configuration or of a bare `subnet4` list, in the order in which Kea 2.2 numbers the subnets
+/// that state no id.
 pub fn subnets(root: &Value) -> Result<Vec<KeaSubnet<'_>>, String> {
     let global = &root["Dhcp4"];
     let mut lists = match root {
@@ -58,7 +59,8 @@ pub fn subnets(root: &Value) -> Result<Vec<KeaSubnet<'_>>, String> {
     Ok(subnets)
 }
 
-/// The same for a file that somebody else wrote.
+/// Like `subnets`, but first validates the lists, pools and reserved addresses. Use this for a file that
+/// `ipamctl publish` did not write.
 pub fn checked_subnets(root: &Value) -> Result<Vec<KeaSubnet<'_>>, String> {
     items(root)
         .iter()
@@ -67,7 +69,8 @@ pub fn checked_subnets(root: &Value) -> Result<Vec<KeaSubnet<'_>>, String> {
     subnets(root)
 }
 
-/// Refuses what the functions below would overlook.
+/// Refuses malformed lists, pool ranges and reserved addresses, which `items`, `pool_range` and `reserved_address`
+/// would silently skip.
 fn check_lists(scope: &Value) -> Result<(), String> {
     for key in [
         "shared-networks",
@@ -104,12 +107,12 @@ fn check_lists(scope: &Value) -> Result<(), String> {
 }
 
 impl<'a> KeaSubnet<'a> {
-    /// Its own or inherited value of a parameter.
+    /// The subnet's own or inherited value of a parameter.
     pub fn parameter(&self, key: &str) -> Option<&'a Value> {
         self.scopes().find_map(|scope| scope.get(key))
     }
 
-    /// Its own or inherited entry of `option-data`.
+    /// The subnet's own or inherited entry of `option-data` for this option.
     pub fn option(&self, code: OptionCode) -> Option<&'a Value> {
         let mut entries = self.scopes().flat_map(|scope| items(&scope["option-data"]));
         entries.find(|entry| option_code(entry, self.global) == Some(code))
@@ -123,24 +126,26 @@ impl<'a> KeaSubnet<'a> {
         (!suffix.is_empty()).then(|| suffix.to_ascii_lowercase())
     }
 
-    /// Whether Kea looks at its own reservations.
+    /// Whether Kea uses the reservations in the subnet's own list.
     pub fn uses_own_reservations(&self) -> bool {
         self.reservation_flag("reservations-in-subnet", &["all", "out-of-pool"])
             .unwrap_or(true)
     }
 
-    /// Whether Kea looks at the global reservations.
+    /// Whether Kea uses the global reservations for the subnet's clients.
     pub fn uses_global_reservations(&self) -> bool {
         self.reservation_flag("reservations-global", &["global"]) == Some(true)
     }
 
-    /// Whether Kea leases no address of its own reservations to another client, even if a dynamic range has it.
+    /// Whether Kea keeps the addresses of the subnet's own reservations from other clients, even if those addresses are
+    /// in a dynamic range.
     pub fn protects_reservations_in_ranges(&self) -> bool {
         self.uses_own_reservations()
             && self.reservation_flag("reservations-out-of-pool", &["out-of-pool"]) != Some(true)
     }
 
-    /// A flag, or whether the older `reservation-mode` is one of those that set it.
+    /// Returns the subnet's own or inherited value of the boolean parameter `key`. The older parameter
+    /// `reservation-mode` also counts: it means true if its value is in `modes`.
     fn reservation_flag(&self, key: &str, modes: &[&str]) -> Option<bool> {
         self.scopes().find_map(|scope| {
             let mode = scope["reservation-mode"].as_str();
@@ -177,7 +182,7 @@ pub fn reserved_address(reservation: &Value) -> Option<Address> {
     (!address.is_unspecified()).then_some(address)
 }
 
-/// Its MAC address, in ipamd's notation.
+/// The MAC address of an entry of `reservations`, in ipamd's notation.
 pub fn reserved_mac(reservation: &Value) -> Option<String> {
     parse_mac(reservation["hw-address"].as_str()?.trim_start_matches("0x")).ok()
 }
@@ -195,7 +200,8 @@ pub fn option_code(entry: &Value, global: &Value) -> Option<OptionCode> {
     code.filter(|_| is_standard(entry) && items(&entry["client-classes"]).is_empty())
 }
 
-/// The value of such an entry, unless it is never sent or has an unknown notation.
+/// Parses the value of an entry of `option-data`. Returns `None` if the option is never sent, or has an unknown
+/// notation.
 pub fn option_value(code: OptionCode, entry: &Value) -> Option<OptionValue> {
     let data = entry["data"]
         .as_str()
@@ -211,7 +217,7 @@ pub fn option_value(code: OptionCode, entry: &Value) -> Option<OptionValue> {
     code.parse_bytes(&bytes.collect::<Option<Vec<u8>>>()?)
 }
 
-/// An IPv4 CIDR. Kea accepts host bits.
+/// Parses an IPv4 CIDR. Host bits are allowed and cleared, because Kea accepts them.
 pub fn parse_network(text: &str) -> Option<Prefix> {
     let (address, length) = text.split_once('/')?;
     Prefix::around(

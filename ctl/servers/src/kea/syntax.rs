@@ -14,23 +14,24 @@ const NESTING_MAX: usize = 64;
 /// A configuration with the files that it includes.
 #[derive(Debug)]
 pub struct KeaFile {
-    /// The content. Its strings are byte text.
+    /// The parsed configuration. Its strings are byte text: each character stands for one byte of the file.
     pub value: Value,
     /// The included files.
     pub includes: Vec<PathBuf>,
-    /// The byte text, with the included files in place of their directives.
+    /// The file's text, with one character for each byte, and with the included files in place of their directives.
     text: String,
     tokens: Vec<(Range<usize>, Location)>,
-    /// By JSON pointer, the tokens of each value: from its key if it has one, to the commas after it.
+    /// Maps each value's JSON pointer to its range in `tokens`: from the value's key, if it has one, through the commas
+    /// after the value.
     members: HashMap<String, Range<usize>>,
 }
 
 /// A change of the value at a JSON pointer.
 #[derive(Debug)]
 pub enum TextEdit {
-    /// Removes it from its list or object.
+    /// Removes the value at this JSON pointer from its list or object.
     Remove(String),
-    /// Adds a key and a value to that object.
+    /// Adds a key and a value to the object at this JSON pointer.
     Insert(String, &'static str, Value),
 }
 
@@ -68,7 +69,8 @@ impl KeaFile {
         &self.tokens[self.members.get(pointer).map_or(0, |it| it.start)].1
     }
 
-    /// The text after the edits, which must name existing values. Comments and layout stay, and no comma is left over.
+    /// Returns the file's text with the edits applied. Each edit must name an existing value. Comments and layout stay,
+    /// and no comma is left over.
     pub fn edited_text(&self, edits: &[TextEdit]) -> String {
         let mut is_removed = vec![false; self.tokens.len()];
         let mut inserted: HashMap<usize, Vec<String>> = HashMap::new();
@@ -107,7 +109,8 @@ impl KeaFile {
         text
     }
 
-    /// Returns the end of the text.
+    /// Appends `text` and its tokens to `self`, with each include replaced by the included file. Returns the location
+    /// at which `text` ends.
     fn tokenize(
         &mut self,
         mut at: Location,
@@ -187,7 +190,7 @@ impl KeaFile {
         Ok(value)
     }
 
-    /// The last token is empty.
+    /// The text of the token with this index. The last token is empty, and marks the end of the file.
     fn token(&self, index: usize) -> &str {
         &self.text[self.tokens[index].0.clone()]
     }
@@ -227,7 +230,8 @@ fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || next_piece(&mut text)).filter(|it| is_token(it))
 }
 
-/// Takes a token, a comment, an include or white space from the text; `None` at its end, or if that is not closed.
+/// Takes the next token, comment, include or white space from the text. Returns `None` at the end of the text, or if a
+/// string, comment or include is not closed.
 fn next_piece<'a>(text: &mut &'a str) -> Option<&'a str> {
     let until = |is_end: fn(char) -> bool| text.find(is_end).unwrap_or(text.len());
     let length = match text.as_bytes() {
@@ -255,7 +259,8 @@ fn is_token(piece: &str) -> bool {
     !piece.trim_ascii().is_empty() && !["#", "//", "/*"].iter().any(|it| piece.starts_with(it))
 }
 
-/// Kea also reads numbers such as `010` and `.5`. It knows no escape above `\u00ff`, so those become UTF-8.
+/// Parses a string, number, boolean or null. Like Kea, accepts numbers such as `010` and `.5`. Kea knows no escape
+/// above `\u00ff`, so a string with such a character is converted to its UTF-8 bytes.
 fn parse_scalar(token: &str) -> Option<Value> {
     let value = serde_json::from_str(token).ok();
     let value = value.or_else(|| token.parse::<i64>().ok().map(Value::from));

@@ -5,11 +5,11 @@ use std::fmt::Write;
 /// A directive or a record, which parentheses can spread over several lines.
 #[derive(Debug)]
 pub(super) struct ZoneFileEntry<'a> {
-    /// Its lines.
+    /// The text of all lines of the entry.
     pub(super) text: &'a str,
-    /// Its words, each with its offset in `text`.
+    /// The entry's words, each with its offset in `text`.
     pub(super) words: Vec<(usize, &'a str)>,
-    /// Its last comment.
+    /// The entry's last comment, without the semicolon. Empty if there is none.
     pub(super) comment: &'a str,
 }
 
@@ -59,7 +59,8 @@ impl<'a> ZoneFileEntry<'a> {
         })
     }
 
-    /// A record that starts with white space has the owner of the previous record.
+    /// The record's owner name as written. `None` if the record starts with white space, and so has the owner of the
+    /// previous record.
     pub(super) fn owner(&self) -> Option<&'a str> {
         let (at, word) = self.words.first()?;
         (*at == 0).then_some(word)
@@ -74,7 +75,7 @@ impl<'a> ZoneFileEntry<'a> {
         let is_word = kind
             .bytes()
             .all(|it| it.is_ascii_alphanumeric() || it == b'-');
-        // RFC 3597 §5.
+        // Translate the generic type names of RFC 3597 §5.
         let kind = match kind.as_str() {
             "TYPE1" => "A",
             "TYPE2" => "NS",
@@ -127,7 +128,8 @@ fn word_length(text: &str) -> Result<usize, &'static str> {
     Ok(text.len())
 }
 
-/// The name in lower case, without escapes or a trailing dot.
+/// Converts a word of a zone file to a full name in lower case, without escapes or a trailing dot. A relative name gets
+/// `origin` appended.
 pub(super) fn normalize_dns_name(word: &str, origin: &str) -> String {
     let mut parts = word.trim_matches('"').split('\\');
     let mut name = parts.next().unwrap_or_default().to_owned();
@@ -147,7 +149,7 @@ pub(super) fn normalize_dns_name(word: &str, origin: &str) -> String {
     }
 }
 
-/// A normalized name as an absolute one in a zone file.
+/// Formats a normalized name for a zone file: with escapes, and with a trailing dot that makes it absolute.
 pub(super) fn escape_dns_name(name: &str) -> String {
     let mut word = String::new();
     for character in name.chars() {

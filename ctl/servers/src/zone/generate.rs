@@ -1,9 +1,9 @@
 //! Expands BIND's `$GENERATE START-STOP[/STEP] OWNER [TTL] [CLASS] TYPE DATA`.
 
-/// A wider number would not fit into a name.
+/// The largest `WIDTH` in `${OFFSET,WIDTH}`. A wider number would not fit into a DNS name.
 const WIDTH_MAX: usize = 255;
 
-/// The numbers of a range.
+/// Parses `START-STOP[/STEP]`, and returns the numbers of that range.
 pub(super) fn parse_range(word: &str) -> Option<impl ExactSizeIterator<Item = u32> + use<>> {
     let (bounds, step) = word.split_once('/').unwrap_or((word, "1"));
     let (start, last) = bounds.split_once('-')?;
@@ -44,7 +44,8 @@ fn format_number(number: u32, modifiers: &str) -> Option<String> {
         "o" => format!("{number:0width$o}"),
         "x" => format!("{number:0width$x}"),
         "X" => format!("{number:0width$X}"),
-        // Reversed hexadecimal digits as labels. The width includes the dots.
+        // The nibble format writes the hexadecimal digits in reverse order, each as a label. The width includes the
+        // dots.
         "n" | "N" => {
             let digits = format!("{number:0count$x}", count = width.div_ceil(2));
             let labels = digits.chars().rev().flat_map(|digit| [digit, '.']);

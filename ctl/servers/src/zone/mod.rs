@@ -19,9 +19,9 @@ use crate::source::Location;
 /// The records of a zone.
 #[derive(Debug)]
 pub struct ZoneFile {
-    /// The byte text, with the included files in place of their directives.
+    /// The file's text, with one character for each byte, and with the included files in place of their directives.
     pub text: String,
-    /// In the order of the text.
+    /// The zone's records, in the order in which they appear in `text`.
     pub records: Vec<ZoneRecord>,
     /// The SOA record's serial, and its position in `text`.
     pub serial: Option<(u32, Range<usize>)>,
@@ -45,13 +45,13 @@ impl ZoneFile {
         })
     }
 
-    /// The text without some records, which must not be generated ones. The others keep their owners and TTLs, even below a
-    /// `$TTL` of another file.
+    /// Returns the zone's text without the records that `is_removed` selects, which must not come from `$GENERATE`. The
+    /// remaining records keep their owners and TTLs, even if the text is copied below a `$TTL` of another file.
     pub fn text_without(&self, is_removed: impl Fn(&ZoneRecord) -> bool) -> String {
         let (mut text, mut copied) = (String::new(), 0);
         let (mut owner, mut ttl) = (None, None);
         for record in &self.records {
-            // The further records of a `$GENERATE`.
+            // Skip all but the first record of a `$GENERATE`, since they share one span.
             if record.span.start < copied {
                 continue;
             }
@@ -99,7 +99,8 @@ pub fn looks_like_zone(mut head: &str) -> bool {
             entry
                 .record_words()
                 .is_some_and(|words| match (words.kind.as_str(), words.data) {
-                    // `host a 192.0.2.1;` is a statement of some other language.
+                    // Reject a line that ends in a semicolon: `host a 192.0.2.1;` is a statement of some other
+                    // language.
                     ("A" | "AAAA", _) => {
                         words.address().is_some() && !entry.text.trim_end().ends_with(';')
                     }

@@ -10,9 +10,10 @@ use super::record::ZoneRecord;
 use crate::source::{Includes, Location};
 
 const RECORDS_MAX: usize = 2_000_000;
-/// So that a small file cannot expand without a bound.
+/// The most bytes of records that the `$GENERATE` lines of a zone may produce, so that a small file cannot expand
+/// without a bound.
 const GENERATED_BYTES_MAX: usize = 64 << 20;
-/// RFC 1035 §2.3.4.
+/// The maximum length of a DNS name (RFC 1035 §2.3.4).
 const NAME_BYTES_MAX: usize = 255;
 
 #[derive(Debug)]
@@ -23,9 +24,10 @@ pub(super) struct ZoneReader {
     pub(super) comment_lines: Vec<(Location, String)>,
     pub(super) includes: Includes,
     origin: Option<String>,
-    /// The owner of a record that names none.
+    /// The owner of the previous record, which also applies to the next record if that names no owner.
     owner: Option<String>,
-    /// An included file has ended, so the last owner in `text` is not `owner`.
+    /// Whether an included file has ended since the last record. The last owner name in `text` may then differ from
+    /// `owner`.
     is_after_include: bool,
     ttl: Option<(u32, TtlSource)>,
     generated_bytes: usize,
@@ -107,7 +109,7 @@ impl ZoneReader {
         Ok(())
     }
 
-    /// The origin and the owner are restored afterwards, but the TTL is not.
+    /// Reads the file of an `$INCLUDE` directive. The origin and the owner are restored afterwards, but the TTL is not.
     fn include(&mut self, file: &str, origin: Option<&str>, depth: usize) -> Result<(), String> {
         let (outer_origin, outer_owner) = (self.origin.clone(), self.owner.clone());
         let (start, text) = self.includes.read(file, depth)?;
@@ -166,7 +168,8 @@ impl ZoneReader {
         if std::mem::take(&mut self.is_after_include) && entry.owner().is_none() {
             self.text += &escape_dns_name(&owner);
         }
-        // The output of a zone transfer repeats the SOA record at its end.
+        // Take the serial only from the first SOA record, because the output of a zone transfer repeats that record at
+        // its end.
         if words.kind == "SOA" && self.serial.is_none() {
             let [_, _, (offset, serial), _, _, _, (_, minimum)] = words.data else {
                 return Err("an SOA record has seven fields".to_owned());

@@ -11,44 +11,47 @@ use crate::source::Location;
 /// A resource record.
 #[derive(Debug, Clone)]
 pub struct ZoneRecord {
-    /// Its full name, in lower case and without a trailing dot.
+    /// The record's full name, in lower case and without a trailing dot.
     pub owner: String,
-    /// In seconds; `None` if nothing before it gives one.
+    /// The TTL in seconds. `None` if neither the record nor anything before it gives a TTL.
     pub ttl: Option<u32>,
-    /// Its type, in upper case.
+    /// The record's type, in upper case.
     pub kind: String,
-    /// Its data as written, except that addresses and the names of common types have one notation, and the serial is `SERIAL`.
+    /// The record's data as written, with two exceptions. Addresses, and the names in common record types, are
+    /// normalized. An SOA record's serial is replaced with the word `SERIAL`.
     pub data: String,
     /// The address of an A or AAAA record, unless that is invalid.
     pub address: Option<Address>,
-    /// The comment in its line.
+    /// The last comment in the record's lines. Empty if there is none.
     pub comment: String,
-    /// Its first line.
+    /// The file and line at which the record starts.
     pub at: Location,
-    /// It is from a `$GENERATE`.
+    /// Whether the record comes from a `$GENERATE` directive.
     pub is_generated: bool,
-    /// Its owner, or the name that it points to, was written with capital letters.
+    /// Whether the record's owner name, or the target of a PTR record, was written with capital letters.
     pub has_capitals: bool,
-    /// Its TTL is that of an earlier record or the SOA's minimum, because no `$TTL` precedes it.
+    /// Whether the record's TTL comes from an earlier record or the SOA's minimum, because the record states none and
+    /// no `$TTL` precedes it.
     pub(super) has_implied_ttl: bool,
-    /// Its lines in the zone's text.
+    /// The position of the record's lines in the zone's text.
     pub(super) span: Range<usize>,
 }
 
 impl ZoneRecord {
-    /// Whether it is an A or AAAA record.
+    /// Whether the record is an A or AAAA record.
     pub fn is_address(&self) -> bool {
         matches!(self.kind.as_str(), "A" | "AAAA")
     }
 
-    /// The full name that it points to. The root, as in a null MX record (RFC 7505), is none.
+    /// The full name that the record points to. `None` if the type has no target, or if the target is the root, as in a
+    /// null MX record (RFC 7505).
     pub fn target(&self) -> Option<&str> {
         let name = self.data.split(' ').nth(target_index(&self.kind)?)?;
         (!name.is_empty() && !self.data.starts_with("\\#")).then_some(name)
     }
 }
 
-/// Which word of a type's data is the name that it points to.
+/// The index of the word, in the data of this record type, that holds the target name.
 fn target_index(kind: &str) -> Option<usize> {
     match kind {
         "NS" | "CNAME" | "DNAME" | "PTR" | "SOA" => Some(0),
@@ -64,7 +67,7 @@ impl RecordWords<'_> {
         match (self.kind.as_str(), self.data) {
             ("A", [(_, word)]) => word.parse().ok().map(Address::V4),
             ("AAAA", [(_, word)]) => word.parse().ok().map(Address::V6),
-            // RFC 3597 §5.
+            // The generic form of RFC 3597 §5: `\# LENGTH HEX`.
             ("A" | "AAAA", [(_, "\\#"), _, parts @ ..]) => {
                 let digits: String = parts.iter().map(|(_, part)| *part).collect();
                 let number = u128::from_str_radix(&digits, 16).ok()?;

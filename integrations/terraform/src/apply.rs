@@ -1,4 +1,5 @@
-//! Creates, updates and destroys objects. Each write to an existing object follows a read that checks its marker.
+//! Creates, updates and destroys objects. Each write to an existing object follows a read that checks the object's
+//! marker, the annotation that says which resource owns it.
 
 use api::diff::keep_automatic_exclusions;
 use api::problem::Code;
@@ -21,7 +22,7 @@ use crate::schema::AttributeRole;
 use crate::session::{ProviderSession, invalid_attribute_error, parse_name_attribute};
 use crate::value::{is_unknown, list_items};
 
-/// How often to read and write again after a concurrent change or a lost response.
+/// The most attempts to read and write an object. An attempt is repeated after a concurrent change or a lost response.
 const WRITE_ATTEMPTS_MAX: u32 = 10;
 
 /// Fills in what the provider chooses for a new resource: its marker, and the name and owner for a `name_prefix`.
@@ -45,8 +46,8 @@ pub(crate) fn with_generated_identity(
     Ok(named)
 }
 
-/// Creates the object of a resource that has been [`with_generated_identity`], and returns its state. `private` says which
-/// existing object it may take over.
+/// Creates a resource's object, and returns the resource's state. `planned` must come from [`with_generated_identity`].
+/// `private` says which existing object the create may take over.
 pub(crate) async fn create_resource(
     session: &ProviderSession,
     kind: ResourceKind,
@@ -102,7 +103,8 @@ pub(crate) async fn create_resource(
     Ok(fill_unknown_values(planned, &current))
 }
 
-/// One attempt to create an object. `None` if it must be repeated.
+/// Makes one attempt to create an object, or to take over an existing object of that name. Returns `None` if the
+/// attempt must be repeated.
 async fn create_or_take_over(
     session: &ProviderSession,
     remote: &RemoteObject<'_>,
@@ -158,7 +160,8 @@ async fn create_or_take_over(
     Ok(edited)
 }
 
-/// Edits the object of a resource, and returns its state. `known` starts as `prior`, and is the state after a failure.
+/// Edits the object of a resource, and returns the resource's new state. `known` starts as `prior` and records each
+/// completed step, so that it can serve as the state after a failure.
 pub(crate) async fn update_resource(
     session: &ProviderSession,
     kind: ResourceKind,
@@ -168,7 +171,8 @@ pub(crate) async fn update_resource(
 ) -> Result<Value, ProviderError> {
     let mut remote = RemoteObject::from_attributes(session, kind, prior)?;
     let steps = reshape::plan_reshape_steps(kind, prior, planned);
-    // A claim is also recognized by its owner and generation, which a step changes.
+    // Each step updates `known`, because a step can change a claim's owner and generation, by which later reads
+    // recognize the claim.
     for step in &steps {
         match step {
             ReshapeStep::RenameClaim(name) => rename_claim(&mut remote, step, name, known).await?,
@@ -178,9 +182,11 @@ pub(crate) async fn update_resource(
     for _ in 0..WRITE_ATTEMPTS_MAX {
         let object = read_owned_object(&mut remote, known).await?;
         let current = remote.to_attributes(&without_automatic_changes(remote.kind, &object, prior));
-        // A resize also adjusts exclusions, the subnet and the gateway.
+        // After a reshape step, compute the patch from the current object, because a resize also adjusts exclusions,
+        // the subnet and the gateway.
         let mut before = if steps.is_empty() { prior } else { &current }.clone();
-        // An operator may have changed these since the plan.
+        // Compare these settings with the prior state, so that the patch does not undo what an operator has changed
+        // since the plan.
         for kept in kind
             .attributes()
             .iter()
@@ -190,7 +196,7 @@ pub(crate) async fn update_resource(
         }
         let mut patch = build_object_patch(kind, &before, planned, &object);
         if !object["parent"].is_null() && planned["cidr_settings"] == prior["cidr_settings"] {
-            // Only a resize changes the CIDRs of a child pool.
+            // Leave `cidrs` out of the patch, because only a resize can change the CIDRs of a child pool.
             patch
                 .as_object_mut()
                 .and_then(|fields| fields.remove("cidrs"));
@@ -198,7 +204,8 @@ pub(crate) async fn update_resource(
         if !object["annotations"][TERRAFORM_NEXT_OWNER_ANNOTATION].is_null() {
             patch["annotations"][TERRAFORM_NEXT_OWNER_ANNOTATION] = Value::Null;
         }
-        // A patch replaces a whole list, and a saved plan or one without a refresh has not seen all of its entries.
+        // Refuse to drop exclusions or DHCP ranges that the plan has not seen, as can happen with a saved plan or a
+        // plan without a refresh. A patch replaces a whole list.
         if let Some(list) = kind.attributes().iter().find(|one| {
             patch.get(&one.field).is_some()
                 && reshape::drops_added_addresses(&one.name, prior, &current, planned)
@@ -224,7 +231,8 @@ pub(crate) async fn update_resource(
     Err(retries_exhausted_error(&remote))
 }
 
-/// Reads the claim only once, because after a lost response it may have its new name. The generation fences each attempt.
+/// Renames a claim, with retries. The claim is read only before the first attempt, because after a lost response it may
+/// already have its new name. The claim's generation fences each attempt.
 async fn rename_claim(
     remote: &mut RemoteObject<'_>,
     step: &ReshapeStep,
@@ -323,13 +331,14 @@ pub(crate) async fn destroy_resource(
                 Err(refusal) => require_only_unprotected_ranges(&remote, prior, refusal)?,
             }
         }
-        // The next read shows whether the pool is gone.
+        // Free the pool's blocks and delete it. The next iteration's read shows whether the pool is gone.
         none_if_retryable(remote.delete_cascade(&object).await)?;
     }
     Err(retries_exhausted_error(&remote))
 }
 
-/// Passes a refused deletion on, unless only DHCP ranges are in the way and the state says that their leases need no protection.
+/// Returns ipamd's `refusal` of a deletion as an error, unless only DHCP ranges are in the way and the state allows
+/// deleting them (`dhcp_grace_seconds = 0` or `skip_grace_on_destroy`).
 fn require_only_unprotected_ranges(
     remote: &RemoteObject<'_>,
     state: &Value,
@@ -364,7 +373,8 @@ fn build_object_patch(kind: ResourceKind, before: &Value, after: &Value, object:
     patch.into()
 }
 
-/// A configuration frees a former gateway by listing it in `exclude`, and then removing it.
+/// Returns the pool's former addresses, such as an old gateway, that this change removes from `exclude`. A
+/// configuration frees such an address by listing it in `exclude`, and then removing it.
 fn former_addresses_leaving_exclude(before: &Value, after: &Value, pool: &Value) -> Vec<Value> {
     let lists = |resource: &Value, address: &Value| {
         let wanted = parse_cidr_or_address(address);
@@ -378,7 +388,7 @@ fn former_addresses_leaving_exclude(before: &Value, after: &Value, pool: &Value)
         .collect()
 }
 
-/// `None` for a fenced write that should be tried again, after another read.
+/// Turns the failure of a fenced write into `Ok(None)` if the write should be tried again after another read.
 fn none_if_retryable<T>(result: Result<T, ProviderError>) -> Result<Option<T>, ProviderError> {
     match result {
         Ok(value) => Ok(Some(value)),

@@ -65,7 +65,7 @@ const CLAIM_STATUS_FIELDS: &str = "address subnet gateway routes dns mtu paramet
 impl ResourceKind {
     pub(crate) const ALL: [Self; 3] = [Self::Tenant, Self::Pool, Self::Claim];
 
-    /// Its name in messages.
+    /// The resource type's name in messages, such as `pool`.
     pub(crate) fn noun(self) -> &'static str {
         match self {
             Self::Tenant => "tenant",
@@ -74,12 +74,12 @@ impl ResourceKind {
         }
     }
 
-    /// Its name in configurations.
+    /// The resource type's name in Terraform configurations, such as `ipamd_pool`.
     pub(crate) fn type_name(self) -> String {
         format!("ipamd_{}", self.noun())
     }
 
-    /// The attribute that names the pool from which it has its blocks.
+    /// The attribute that names the pool from which a resource of this type gets its blocks. `None` for a tenant.
     pub(crate) fn source_attribute(self) -> Option<&'static str> {
         match self {
             Self::Tenant => None,
@@ -88,7 +88,7 @@ impl ResourceKind {
         }
     }
 
-    /// The fields of its documents in the API.
+    /// The fields of the API's create request for this resource type.
     pub(crate) fn fields(self) -> Fields {
         match self {
             Self::Tenant => TenantCreate::FIELDS,
@@ -97,7 +97,8 @@ impl ResourceKind {
         }
     }
 
-    /// The labels and annotations by which other programs know its objects.
+    /// The keys of the labels and annotations by which other programs recognize objects of this type. `None` for a
+    /// tenant.
     pub(crate) fn legacy_keys(self) -> Option<LegacyKeys> {
         match self {
             Self::Tenant => None,
@@ -132,7 +133,8 @@ fn pool_attributes() -> Vec<Attribute> {
     let reasons = AttributeType::Map(Box::new(AttributeType::String));
     attributes.extend([
         tenant_name_attribute(),
-        // A Terraform list has one element type, so the long forms of `cidrs` and `exclude` need attributes of their own.
+        // A Terraform list has one element type, so `cidrs` and `exclude` hold only strings. The details that the API
+        // allows in their entries get attributes of their own.
         Attribute {
             field: "cidrs".to_owned(),
             ..Attribute::new("cidr_settings", networks, Setting, "The subnet and gateway of entries of `cidrs`, by CIDR.")
@@ -161,7 +163,7 @@ fn pool_attributes() -> Vec<Attribute> {
         Attribute::of_field("PoolStatus", "allocatedCIDRs", Output),
         Attribute {
             name: "networks".to_owned(),
-            // The other fields of a CIDR are for exports.
+            // Show only these three fields of each CIDR. The API's other fields exist for exports.
             kind: AttributeType::List(Box::new(AttributeType::Object(
                 ["cidr", "gateway", "subnet"].map(|field| Attribute::of_field("ResolvedCidr", field, Output)).into(),
             ))),
@@ -230,7 +232,8 @@ fn common_attributes(schema: &str, fields: &[(AttributeRole, &str)]) -> Vec<Attr
     attributes
 }
 
-/// The state holds these defaults, so that the plan after an import is empty whether or not the configuration spells them out.
+/// The value that the state has for a setting that is not configured. With these defaults, the plan after an import is
+/// empty whether or not the configuration spells them out.
 fn field_default(field: &str) -> Value {
     match field {
         "labels" | "annotations" | "scope" => json!({}),

@@ -13,7 +13,7 @@ use crate::schema::{Attribute, AttributeRole, AttributeType};
 use crate::value::{JsonObject, is_fully_known, list_items, map_entries};
 use crate::{host, vlan};
 
-/// The create request for these attributes. It omits the unknown ones.
+/// Converts a resource's attributes to the API's create request. Null and unknown attributes are omitted.
 pub(crate) fn attributes_to_request(kind: ResourceKind, resource: &Value) -> Value {
     let mut document = json!({});
     for attribute in kind.attributes().iter().filter(|one| is_sent_to_api(one)) {
@@ -42,7 +42,8 @@ pub(crate) fn attributes_to_request(kind: ResourceKind, resource: &Value) -> Val
     document
 }
 
-/// The request that creates a resource. A generated configuration states the placement in several ways, and the API takes one.
+/// Builds the request that creates a resource, without redundant fields. A generated configuration states the placement
+/// in several ways, such as `cidr` and `prefix_length`, but the API accepts only one.
 pub(crate) fn build_create_request(kind: ResourceKind, resource: &Value) -> Value {
     let mut document = attributes_to_request(kind, resource);
     host::add_host_labels(&mut document, resource);
@@ -115,7 +116,7 @@ fn attribute_to_api_value(kind: &AttributeType, field: &str, value: &Value) -> V
     }
 }
 
-/// The attributes of an object as the API shows it.
+/// Converts a tenant, pool or claim from an API response to a resource's attributes.
 pub(crate) fn object_to_attributes(kind: ResourceKind, tenant: &Name, object: &Value) -> Value {
     let status = &object["status"];
     let mut resource = json!({});
@@ -189,7 +190,8 @@ fn set_cidr_attributes(resource: &mut Value, cidr: &Value) {
     .into();
 }
 
-/// The details of a list's entries that are objects, by their `key`. Null if there are none.
+/// Maps the field `key` of each list entry that is an object to that entry's `details`. Returns null if no entry is an
+/// object.
 fn long_form_entries_by_key(list: &Value, key: &str, details: impl Fn(&Value) -> Value) -> Value {
     let long =
         list_items(list).filter_map(|one| Some((one[key].as_str()?.to_owned(), details(one))));
@@ -198,10 +200,10 @@ fn long_form_entries_by_key(list: &Value, key: &str, details: impl Fn(&Value) ->
         .into()
 }
 
-/// A field's value as an attribute of that type.
+/// Converts the value of an API field to the value of an attribute of the type `kind`.
 pub(crate) fn api_value_to_attribute(kind: &AttributeType, value: &Value) -> Value {
     match (kind, value) {
-        // The long form of a CIDR, an exclusion or a pool reference.
+        // Reduce a CIDR, an exclusion or a pool reference from the API's object form to a string.
         (AttributeType::String, Value::Object(long)) => {
             match long.get("cidr").or(long.get("addresses")) {
                 Some(short) => short.clone(),
@@ -238,7 +240,7 @@ pub(crate) fn tenant_qualified_name(tenant: &str, name: &Value) -> Option<String
     })
 }
 
-/// A CIDR, or an address as its own block.
+/// Parses a CIDR, or a single address as a /32 or /128 block.
 pub(crate) fn parse_cidr_or_address(text: &Value) -> Option<Prefix> {
     let text = text.as_str()?;
     text.parse()
@@ -308,7 +310,8 @@ pub(crate) fn differing_attributes(
     kind.attributes().iter().filter(differs).collect()
 }
 
-/// Whether two values of a field parse to the same command, in the smallest request that can have the field.
+/// Whether two values of an API field mean the same: each is put into the smallest request that accepts the field, and
+/// the parsed commands are compared.
 fn are_field_values_equivalent(
     kind: ResourceKind,
     field: &str,

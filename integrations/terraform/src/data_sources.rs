@@ -15,7 +15,8 @@ use crate::value::map_entries;
 /// A type of data source.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum DataSource {
-    /// The attributes of a resource, and the whole `status` of the API's schema with this name.
+    /// One pool or claim. It has the attributes of the resource, and the whole `status` of the `OpenAPI` schema that
+    /// the string names.
     Object(ResourceKind, &'static str),
     /// All objects that match some filters, each as an [`Self::Object`].
     List(ResourceKind, &'static str),
@@ -31,7 +32,7 @@ impl DataSource {
         Self::Lookup,
     ];
 
-    /// Its name in configurations.
+    /// The data source's name in Terraform configurations, such as `ipamd_pools`.
     pub(crate) fn type_name(self) -> String {
         match self {
             Self::Object(kind, _) => kind.type_name(),
@@ -102,7 +103,7 @@ impl DataSource {
                         "A past time (RFC 3339) or revision.",
                     ),
                 ]);
-                // `elsewhere` is recursive, and `revision` would differ in every plan.
+                // Leave out `elsewhere`, which is recursive, and `revision`, which would differ in every plan.
                 let fields = map_entries(&OPENAPI_SCHEMAS["Lookup"]["properties"])
                     .map(|(field, _)| field.as_str());
                 let shown = fields
@@ -155,7 +156,8 @@ impl DataSource {
         Ok(state)
     }
 
-    /// Sets the attributes that are not configured, from a resource's attributes or else from the response.
+    /// Sets each attribute of `state` that is not configured. The value comes from `flat`, the object as a resource's
+    /// attributes, or else from the API's `response`.
     fn fill_unconfigured_attributes(self, state: &mut Value, response: &Value, flat: &Value) {
         for Attribute {
             name, field, kind, ..

@@ -1,5 +1,5 @@
-//! Remembers what one plan has shown of the pools that it destroys. Terraform plans a pool and a claim that names it by a literal
-//! in either order, so whichever comes second gets the warning.
+//! Remembers which pools a plan destroys, and which claims or child pools it keeps in them. If a claim names its pool
+//! by a literal string, Terraform plans the two in either order, so whichever comes second gets the warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,25 +14,27 @@ use crate::pool_destroy::not_empty_warning;
 pub(crate) struct DestroyedPools {
     /// The IDs of the pools that the configuration removes or replaces.
     ids: BTreeSet<String>,
-    /// A claim or child pool that the plan keeps in each pool, by the pool's ID.
+    /// Maps a pool's ID to one claim or child pool that the plan keeps in that pool.
     staying_holders: BTreeMap<String, String>,
     /// The warnings that wait for the plan of a pool's next claim or child pool, by the pool's ID.
     deferred_warnings: BTreeMap<String, Vec<Diagnostic>>,
 }
 
 impl DestroyedPools {
-    /// Records that the plan destroys a pool, and warns if it keeps something in that pool.
+    /// Records that the plan destroys a pool. Returns a warning if the plan keeps a claim or child pool in that pool.
     pub(crate) fn record_destroy(&mut self, pool_id: &str) -> Option<Diagnostic> {
         self.ids.insert(pool_id.to_owned());
         self.warning(pool_id)
     }
 
-    /// Keeps the warnings of a `-replace`. A provider learns of it only in the pool's second plan, whose warnings Terraform drops.
+    /// Stores the warnings about a pool's `-replace`, so that one of its claims or child pools can show them. A
+    /// provider learns of `-replace` only in the pool's second plan, whose warnings Terraform drops.
     pub(crate) fn defer_warnings(&mut self, pool_id: &str, warnings: Vec<Diagnostic>) {
         self.deferred_warnings.insert(pool_id.to_owned(), warnings);
     }
 
-    /// Records that the plan keeps a claim or child pool, and warns if it destroys the pool around it.
+    /// Records that the plan keeps a claim or child pool. Returns a warning if the plan destroys the pool that contains
+    /// it, and any warnings that were deferred for that pool.
     pub(crate) fn record_staying_holder(
         &mut self,
         kind: ResourceKind,

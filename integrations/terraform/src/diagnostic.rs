@@ -18,10 +18,10 @@ pub(crate) struct Diagnostic {
     pub(crate) attribute: Option<String>,
 }
 
-/// Why a call failed.
+/// Why a call from Terraform to the provider failed.
 #[derive(Debug)]
 pub(crate) enum ProviderError {
-    /// The provider refused it.
+    /// The provider itself refused the call, with these errors.
     Provider(Vec<Diagnostic>),
     /// A request to ipamd failed.
     Request(Box<client::Error>),
@@ -61,7 +61,7 @@ impl From<Problem> for ProviderError {
 }
 
 impl ProviderError {
-    /// ipamd's refusal.
+    /// The problem document with which ipamd refused the request. `None` for any other failure.
     pub(crate) fn problem(&self) -> Option<&Problem> {
         match self {
             Self::Request(error) => error.problem(),
@@ -79,7 +79,8 @@ impl ProviderError {
         matches!(self, Self::Request(error) if matches!(**error, client::Error::OutcomeUnknown { .. }))
     }
 
-    /// The errors to show for a block with this configuration.
+    /// Converts the failure to errors for the user. `config`, the configuration of the Terraform block, decides at
+    /// which attribute an error is shown.
     pub(crate) fn into_diagnostics(self, config: &Value) -> Vec<Diagnostic> {
         match self {
             Self::Provider(diagnostics) => diagnostics,

@@ -1,5 +1,6 @@
-//! Decides what a create does if its name exists already. It fails, unless it replaces an object that this state holds, or the
-//! provider sets `adopt_existing`. Neither applies to an object that another resource keeps.
+//! Decides what a create does if an object with its name already exists. The create fails, unless it replaces an object
+//! that this Terraform state holds, or the provider sets `adopt_existing`. Neither exception applies to an object that
+//! another resource keeps.
 
 use api::problem::Code;
 use serde_json::Value;
@@ -14,8 +15,9 @@ use crate::schema::AttributeRole;
 use crate::session::ProviderSession;
 use crate::value::is_unknown;
 
-/// Checks a planned create. `held` has the objects of that name in this state. Returns the state of the object that the apply may
-/// take over as a replacement, or null.
+/// Checks a planned create against an existing object of the same name. `held` has the identities of the objects with
+/// that name in this Terraform state. Returns the identity of the object that the apply may take over as a replacement,
+/// or null.
 pub(crate) async fn check_create_against_existing(
     session: &ProviderSession,
     kind: ResourceKind,
@@ -43,7 +45,8 @@ pub(crate) async fn check_create_against_existing(
     };
     remote.refuse_former_pool_name(&object)?;
     let current = remote.to_attributes(&object);
-    // Only a note permits the takeover. In an apply, `held` has the objects of other resources.
+    // Permit the takeover only if the plan has left a note file for it. `held` is no proof, because in an apply it has
+    // the objects of other resources.
     let is_noted = PlanToApplyNote::Replacing.take_from_other_process(kind, &current);
     let is_held = held
         .iter()
@@ -83,7 +86,8 @@ pub(crate) fn kept_name_error(kind: ResourceKind, id: &str) -> Diagnostic {
     Diagnostic::new("The name is still in use", detail).at_attribute("name")
 }
 
-/// Refuses a deletion if a resource whose name or tenant is unknown may turn out to need that object.
+/// Refuses to delete the object with the ID `deleted` if another resource, whose name or tenant is not known yet, may
+/// turn out to need it. `name` is that resource's name, if it is known.
 pub(crate) fn refuse_ambiguous_deletion(
     kind: ResourceKind,
     deleted: &str,
@@ -126,7 +130,8 @@ pub(crate) fn require_adoptable(
     Err(Diagnostic::new(format!("The {noun} already exists"), detail).at_attribute("name"))
 }
 
-/// Refuses an existing object that is not what the plan asks for. `is_match`: ipamd has accepted the request as a repetition.
+/// Refuses an existing object that is not what the plan asks for. `is_match` says whether ipamd has accepted the create
+/// request as a repetition of the object's own.
 pub(crate) fn require_existing_matches_plan(
     remote: &RemoteObject<'_>,
     planned: &Value,
@@ -143,9 +148,11 @@ pub(crate) fn require_existing_matches_plan(
     });
     let different = placement.find(|one| {
         let name = one.name.as_str();
-        // A claim that has grown still matches its first request.
+        // Compare the block and the owner even if ipamd has accepted the request, because a claim that has grown still
+        // matches its first request.
         let is_compared = !is_match || ["cidr", "prefix_length", "owner"].contains(&name);
-        // An unknown value is ipamd's to choose. Only a claim's owner must match even if it is not configured.
+        // Skip the unknown values, which ipamd may choose. The exception is a claim's owner, which must match even if
+        // it is not configured.
         let is_stated =
             !is_unknown(&planned[name]) || (name == "owner" && !current[name].is_null());
         is_compared && is_stated

@@ -12,7 +12,7 @@ use crate::remote::{Listing, RemoteObject, list_all_pages};
 /// The most claims and pools that one message names.
 const HOLDERS_SHOWN_MAX: usize = 10;
 
-/// A claim or pool.
+/// A claim or pool that occupies a pool or a tenant.
 pub(crate) struct Holder {
     pub(crate) kind: ResourceKind,
     pub(crate) object: Value,
@@ -50,7 +50,8 @@ impl Holder {
         )
     }
 
-    /// Whether this workspace did not create the holder. `is_in_state` says whether Terraform has shown an object with this ID yet.
+    /// Whether the claim or pool is neither created by this workspace nor known to be in its state. `is_in_state` says
+    /// whether Terraform has shown the provider an object with this ID yet.
     pub(crate) fn is_foreign(
         &self,
         container: &RemoteObject<'_>,
@@ -63,7 +64,9 @@ impl Holder {
             && !is_in_state(self.kind, id)
     }
 
-    /// Follows the allocator's `grace_period_seconds`. A dry run would need more than the role `viewer`.
+    /// Whether ipamd would keep the claim's block after a release, for a grace period or under the policy `Retain`.
+    /// This repeats the logic of the allocator's `grace_period_seconds`, because a dry run would need more than the
+    /// role `viewer`.
     pub(crate) fn is_kept_after_release(&self, pool: &Value) -> bool {
         let claim = &self.object;
         if self.kind != ResourceKind::Claim

@@ -1,7 +1,7 @@
 //! The attributes `dns_name` and `mac` of a claim, which ipamd stores as labels.
 //!
-//! A configuration may also have these labels in `labels`, as those of 0.3.0 do. So the state shows a label in its attribute only
-//! if that attribute is configured, and in `labels` otherwise.
+//! A configuration may also have these labels in `labels`, as configurations written for version 0.3.0 do. So the state
+//! shows a label in its attribute only if that attribute is configured, and in `labels` otherwise.
 
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, parse_dns_name, parse_mac};
 use ipam_types::name::Name;
@@ -53,7 +53,7 @@ pub(crate) fn is_host_attribute(name: &str) -> bool {
     HOST_ATTRIBUTES.iter().any(|one| one.name == name)
 }
 
-/// Refuses an invalid value, and a label that is set in two ways.
+/// Refuses an invalid `dns_name` or `mac`, and a value that is set both as that attribute and in `labels`.
 pub(crate) fn validate_host_attributes(config: &Value) -> Result<(), Diagnostic> {
     for HostAttribute {
         name, label, parse, ..
@@ -74,14 +74,15 @@ pub(crate) fn validate_host_attributes(config: &Value) -> Result<(), Diagnostic>
     Ok(())
 }
 
-/// The label for a resource's attribute of that name. A value that another client has stored may be invalid, and stays as it is.
+/// The normalized label value for the resource's attribute `name`, which is `dns_name` or `mac`. A value that another
+/// client has stored may be invalid, and is then returned unchanged.
 pub(crate) fn host_label_value(resource: &Value, name: &str) -> Option<String> {
     let attribute = HOST_ATTRIBUTES.iter().find(|one| one.name == name)?;
     let text = resource[name].as_str()?;
     Some((attribute.parse)(text).unwrap_or_else(|_| text.to_owned()))
 }
 
-/// Adds a resource's attributes to the labels of its request.
+/// Adds a resource's `dns_name` and `mac` to the labels of its request.
 pub(crate) fn add_host_labels(request: &mut Value, resource: &Value) {
     for HostAttribute { name, label, .. } in HOST_ATTRIBUTES {
         if let Some(value) = host_label_value(resource, name) {
@@ -90,7 +91,8 @@ pub(crate) fn add_host_labels(request: &mut Value, resource: &Value) {
     }
 }
 
-/// Moves those labels of `current` into their attributes that `state` has there.
+/// Moves the labels `dns-name` and `mac` of `current` into the attributes `dns_name` and `mac`, if `state` uses those
+/// attributes.
 pub(crate) fn move_labels_to_attributes(current: &mut Value, state: &Value) {
     for HostAttribute { name, label, .. } in HOST_ATTRIBUTES {
         if state[name].is_string() {
@@ -100,14 +102,14 @@ pub(crate) fn move_labels_to_attributes(current: &mut Value, state: &Value) {
     }
 }
 
-/// Shows the labels of a data source in their attributes, too.
+/// Copies the labels `dns-name` and `mac` of a data source's state to its attributes `dns_name` and `mac`.
 pub(crate) fn copy_labels_to_attributes(state: &mut Value) {
     for HostAttribute { name, label, .. } in HOST_ATTRIBUTES {
         state[name] = state["labels"][label].clone();
     }
 }
 
-/// After an apply that has set `dns_name` or `mac`: a warning for each value that another claim has too.
+/// Returns a warning for each `dns_name` or `mac` that an apply has just set, and that another claim has too.
 pub(crate) async fn repeated_label_warnings(
     client: &client::Client,
     prior: &Value,

@@ -1,7 +1,9 @@
-//! Plans a change to the placement of a pool or claim. It is made in place, unless the request no longer fits the block.
+//! Plans a change to the placement of a pool or claim. The change is made in place, unless the block no longer
+//! satisfies the configuration.
 //!
-//! 1. An unknown value is no reason to replace. The change is planned as an update, and checked when the apply plans it again.
-//! 2. A change in place that ipamd would refuse fails the plan. It never becomes a replacement.
+//! 1. An unknown value is no reason to replace. The change is planned as an update, and checked when the apply plans it
+//!    again.
+//! 2. A change in place that ipamd would refuse fails the plan. Such a change never becomes a replacement.
 //! 3. A plan does not undo a change that an operator has made to a pool.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,11 +32,13 @@ const POOL_RENUMBER_HINT: &str = "To give up its addresses and get others, run `
 pub(crate) struct OtherResourceChanges {
     /// The new ID of each pool that is renamed, by its old ID.
     pub(crate) renames: BTreeMap<String, String>,
-    /// The IDs of those that are yet to be created or changed, which a dry run cannot take into account.
+    /// The IDs of the tenants and pools that are yet to be created or changed. A dry run cannot take those changes into
+    /// account.
     pub(crate) changing: BTreeSet<String>,
-    /// The ticket of each pool that gives up its addresses, by its ID.
+    /// Maps the ID of each pool that is replaced, and so gives up its addresses, to the ticket (a random ID for this
+    /// plan) of its resource.
     pub(crate) replaced: BTreeMap<String, String>,
-    /// The blocks in which the successor of each replaced pool lies, if they are known.
+    /// Maps the ID of each replaced pool to the blocks within which its replacement will lie, if those are known.
     pub(crate) successor_bounds: BTreeMap<String, Vec<Prefix>>,
 }
 
@@ -47,7 +51,8 @@ pub(crate) struct InPlaceChange<'a> {
     pub(crate) other_changes: &'a OtherResourceChanges,
     pub(crate) warnings: &'a mut Vec<Diagnostic>,
     pub(crate) state: Value,
-    /// The attributes that force a replacement. It starts with all that an edit cannot change.
+    /// The attributes that force a replacement. The list starts with all changed attributes that an edit cannot change,
+    /// and loses those that can change in place.
     pub(crate) replace: Vec<&'static str>,
     /// Whether the apply may find that an update is not enough.
     pub(crate) is_undecided: bool,
@@ -174,14 +179,16 @@ impl InPlaceChange<'_> {
             .replace
             .iter()
             .any(|name| is_pool_selection_attribute(name) && is_fully_known(&self.state[*name]));
-        // This also runs while other values are unknown, because the apply must plan the known ones in the same way.
+        // Ask ipamd whether the existing claim still matches, even while other values are unknown: the apply must plan
+        // the known values in the same way.
         if has_other_choice || is_shrunk {
             if self.existing_claim_matches(is_shrunk).await? {
                 self.keep_prior_pool_and_size(is_shrunk);
             } else if self.is_undecided
                 || (self.replace == ["pool_selector"] && self.is_source_pool_changing("pool"))
             {
-                // A pool that changes may be getting the labels that the selector asks for.
+                // Leave the decision to the apply. A value is still unknown, or this plan changes the pool, which may
+                // be getting the labels that the selector asks for.
                 self.is_undecided = true;
             } else {
                 return Ok(());
@@ -215,7 +222,7 @@ impl InPlaceChange<'_> {
         Ok(())
     }
 
-    /// Whether `previous_name` names the claim, or may turn out to.
+    /// Whether the configured `previous_name` is the claim's current or former name, or is still unknown.
     fn may_rename_claim(&self) -> bool {
         let previous = &self.config["previous_name"];
         *previous == self.prior["name"]
@@ -281,7 +288,8 @@ impl InPlaceChange<'_> {
         else {
             return Ok(());
         };
-        // `cidr_settings` and `exclude_reasons` are compared together with their lists.
+        // List only the attributes whose own values differ. `differing_attributes` compares `cidr_settings` and
+        // `exclude_reasons` together with their lists, so it may report too many.
         outdated.retain(|one| self.prior[&one.name] != self.state[&one.name]);
         let lines: Vec<String> = outdated
             .iter()
@@ -350,7 +358,8 @@ impl InPlaceChange<'_> {
         self.require_dry_run_success(attempt, "parent", "The pool cannot be resized", advice)
     }
 
-    /// Fails the plan if a dry run was refused, unless the plan's change to the pool in `source` may resolve that.
+    /// Fails the plan if ipamd refused a dry run, unless another change in this plan may resolve the refusal. `source`
+    /// is the attribute, `pool` or `parent`, that names the pool whose change may do so.
     fn require_dry_run_success(
         &self,
         attempt: Result<(), ProviderError>,
@@ -376,7 +385,8 @@ impl InPlaceChange<'_> {
                 .other_changes
                 .changing
                 .contains(self.remote.tenant.as_str());
-        // A viewer may plan.
+        // The role `viewer` may run `terraform plan` but not a dry run, so a 403 must not fail the plan. Nor does a
+        // refusal that another change in this plan may resolve, unless it names a holder.
         if failure.code() == Some(Code::Forbidden) || (may_resolve && !has_holder) {
             return Ok(());
         }
@@ -400,7 +410,8 @@ impl InPlaceChange<'_> {
         );
     }
 
-    /// Lets these attributes change in place, and returns whether any does.
+    /// Lets these attributes change without a replacement. Returns whether any of them was about to force a
+    /// replacement.
     fn allow_in_place(&mut self, names: &[&str]) -> bool {
         let count = self.replace.len();
         self.replace.retain(|name| !names.contains(name));
@@ -414,7 +425,8 @@ impl InPlaceChange<'_> {
         }
     }
 
-    /// Plans `cidr` and `prefix_length`. A block that grows is known, so that resources that depend on it need not be replaced.
+    /// Plans `cidr` and `prefix_length` after a resize. If the block grows, the plan has its new value instead of an
+    /// unknown one, so that dependent resources need not be replaced.
     fn plan_cidr_and_prefix_length(&mut self) {
         let grown = reshape::grown_block(self.prior, &self.state)
             .filter(|_| self.config["cidrs"].is_null());
@@ -429,7 +441,8 @@ impl InPlaceChange<'_> {
         }
     }
 
-    /// The IDs under which the pool in `pool` or `parent` is known before the change.
+    /// The IDs that the pool in the attribute `name` (`pool` or `parent`) has before the change: the ID in the state,
+    /// and any other ID that the refresh has found.
     fn source_pool_ids(&self, name: &str) -> impl Iterator<Item = String> {
         let names = [&self.prior[name], &self.refreshed.pool].into_iter();
         names.filter_map(|one| tenant_qualified_name(self.remote.tenant.as_str(), one))
@@ -465,7 +478,8 @@ impl InPlaceChange<'_> {
         dry_run_succeeded(self.remote.dry_run_pool_edit(&patch).await)
     }
 
-    /// Whether ipamd would answer the configured choice of pools and ranges, and perhaps the size, with the existing claim.
+    /// Whether the existing claim still satisfies the configured choice of pools and ranges, according to a dry run. If
+    /// `with_size` is true, the configured size must match too.
     async fn existing_claim_matches(&self, with_size: bool) -> Result<bool, ProviderError> {
         let stated = map_entries(self.config).filter(|(name, _)| {
             is_pool_selection_attribute(name)
@@ -482,7 +496,7 @@ impl InPlaceChange<'_> {
             attributes["pool"] = self.source_pool_ids("pool").last().into();
         }
         if !self.config["pool"].is_null() && !self.config["cidr"].is_null() {
-            // It is redundant, as in the create request.
+            // Drop the selector, which is redundant with a pool and a `cidr`, as `build_create_request` does.
             attributes["pool_selector"] = Value::Null;
         }
         dry_run_succeeded(
@@ -503,7 +517,8 @@ fn is_pool_selection_attribute(name: &str) -> bool {
         || attributes.any(|one| one.name == name && one.role == AttributeRole::AllocationHint)
 }
 
-/// Whether a dry run succeeded. An outage or a missing role is an error, because it must not lead to a replacement.
+/// Whether ipamd accepted a dry run. An outage or a missing access role is an error instead of `false`, because it must
+/// not lead to a replacement.
 fn dry_run_succeeded<T>(result: Result<T, ProviderError>) -> Result<bool, ProviderError> {
     let Err(failure) = result else {
         return Ok(true);

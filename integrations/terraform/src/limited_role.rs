@@ -1,7 +1,7 @@
-//! Checks a plan against a role that is limited to pools.
+//! Checks a plan against an access role that is limited to some pools.
 //!
-//! Such a role may allow a destroy and forbid the create that follows it. Terraform does not tell a provider that a create follows
-//! a taint, a trigger or a removed resource, so every create and every move is checked.
+//! Such a role may allow a destroy and forbid the create that follows it. Terraform does not tell a provider that a
+//! create follows a taint, a trigger or a removed resource, so every create and every move is checked.
 
 use api::problem::Code;
 use serde_json::{Value, json};
@@ -13,7 +13,8 @@ use crate::session::ProviderSession;
 use crate::value::is_fully_known;
 use crate::{convert, marker};
 
-/// Fails if the role forbids the pool that a resource goes into. Warns if that pool is not known yet.
+/// Fails if the caller's access role forbids the pool in which a resource is created, or to which it moves. Warns if
+/// that pool is not known yet.
 pub(crate) async fn check_destination(
     session: &ProviderSession,
     kind: ResourceKind,
@@ -40,7 +41,8 @@ pub(crate) async fn check_destination(
     if !is_fully_known(source) || !is_fully_known(&config["pool_selector"]) || !tenant.is_string() {
         return warning(&format!("the {field} or the tenant is not known yet"));
     }
-    // Other values may be unknown, and the role is checked before the size.
+    // Try a minimal request for the pool, because other values may be unknown. The size does not matter, since ipamd
+    // checks the access role first.
     let mut trial = match (source, kind) {
         (Value::Null, _) => config.clone(),
         (_, ResourceKind::Pool) => json!({ field: source, "prefix_length": 32 }),
@@ -52,7 +54,7 @@ pub(crate) async fn check_destination(
     let request = convert::build_create_request(kind, &trial);
     match remote.dry_run_create(request).await {
         Err(failure) if failure.code() == Some(Code::Forbidden) => Err(failure),
-        // The same plan may create such a pool.
+        // Only warn, because the same plan may create a pool that matches the selector.
         Err(failure) if failure.code() == Some(Code::NoPoolMatches) => {
             warning("none of them matches the selector yet")
         }

@@ -1,8 +1,8 @@
 //! The ipamd provider for `OpenTofu` and Terraform. `docs/guides/terraform.md` is its manual.
 //!
-//! [`plugin`] speaks the plugin protocol and passes each call to [`provider`]. [`plan`], [`apply`] and [`refresh`] implement the
-//! lifecycle once for all resources, from the tables in [`attributes`]. [`marker`] explains how a resource recognizes its object,
-//! and [`in_place`] when it may lose its block.
+//! [`plugin`] speaks the plugin protocol and passes each call to [`provider`]. [`plan`], [`apply`] and [`refresh`]
+//! implement the lifecycle once for all resources, from the tables in [`attributes`]. [`marker`] explains how a
+//! resource recognizes its object, and [`in_place`] explains when a resource may lose its block.
 
 mod apply;
 mod attributes;

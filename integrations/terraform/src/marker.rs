@@ -15,18 +15,19 @@ use serde_json::Value;
 /// The length of the random part of a marker or a generated name.
 pub(crate) const RANDOM_SUFFIX_DIGITS: usize = 16;
 
-/// How the object of a resource's name relates to that resource.
+/// Whether the object that has a resource's name in ipamd belongs to that resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ObjectOwnership {
-    /// It is the resource's object.
+    /// The object belongs to the resource.
     Own,
-    /// Another resource of the same workspace has taken it over.
+    /// Another resource of the same workspace has taken the object over.
     TakenOver,
-    /// The resource's object is gone or was handed over, and this one only has its name.
+    /// The resource's object is gone, and an unrelated object has its name, or the object was handed over to another
+    /// owner.
     Foreign,
 }
 
-/// A new marker.
+/// Generates a new marker, `WORKSPACE/RANDOM`, which shows that an object belongs to a resource.
 pub(crate) fn generate_ownership_marker(workspace: &Name) -> String {
     format!("{workspace}/{}", random_suffix())
 }
@@ -41,13 +42,14 @@ pub(crate) fn creator_workspace(resource: &Value) -> Option<&str> {
     Some(resource["marker"].as_str()?.split_once('/')?.0)
 }
 
-/// The owner of a claim with a generated name. Each claim has its own, because `reconcile` keeps all claims of a live owner.
+/// The owner of a claim with a generated name. Each such claim gets a different owner, because a reconcile keeps all
+/// claims of a live owner.
 pub(crate) fn generated_owner(workspace: &str, name: &str) -> String {
     format!("terraform/{workspace}/{name}")
 }
 
-/// As much of an owner as fits into [`TERRAFORM_NEXT_OWNER_ANNOTATION`]. After an interrupted apply, that annotation tells
-/// a resource's own handover from one outside Terraform.
+/// As much of an owner as fits into [`TERRAFORM_NEXT_OWNER_ANNOTATION`]. After an interrupted apply, that annotation
+/// distinguishes a handover by the resource from a handover outside Terraform.
 pub(crate) fn truncate_next_owner(owner: &str) -> &str {
     owner.get(..LABEL_VALUE_BYTES_MAX).unwrap_or(owner)
 }
@@ -66,7 +68,8 @@ fn recovered_import_marker(state: &Value) -> String {
     }
 }
 
-/// Compares the state of a resource with an object and its current attributes.
+/// Decides whether an object in ipamd belongs to the resource with this `state`. `current` is the object, converted to
+/// attributes.
 pub(crate) fn determine_ownership(
     state: &Value,
     object: &Value,
@@ -76,11 +79,13 @@ pub(crate) fn determine_ownership(
     let is_own = match current["marker"].as_str() {
         Some(marker) if state["marker"].is_null() => marker == recovered_import_marker(state),
         Some(_) => same("marker"),
-        // It was imported, or an edit has removed the annotation.
+        // Without a marker, compare the generation and creation time. The object was imported, or an edit has removed
+        // the annotation.
         None => same("generation") && same("created_at"),
     };
     if is_own {
-        // After a handover outside Terraform, another holder uses the block.
+        // The owner must match too, unless this resource began the handover. After a handover outside Terraform,
+        // another holder uses the block.
         let owner = current["owner"].as_str().map(truncate_next_owner);
         if same("owner")
             || owner.is_some_and(|it| object["annotations"][TERRAFORM_NEXT_OWNER_ANNOTATION] == it)

@@ -1,10 +1,11 @@
-//! Passes a fact from a plan to its apply, as an empty file in Terraform's data directory.
+//! Passes a fact from a plan to its apply as a *note*: an empty file in Terraform's data directory.
 //!
-//! An apply starts a new provider and plans each resource again, without the planned values or their private data. The protocol
-//! thus gives it no way to tell the create of a replacement from any other create.
+//! An apply starts a new provider and plans each resource again, without the planned values or their private data. The
+//! protocol thus gives the provider no way to tell the create of a replacement from any other create.
 //!
-//! A note is removed when it is read. A create that was not planned as a replacement is also planned twice, so a note that an
-//! abandoned plan has left cannot permit it. If its plan does not know the name yet, it removes all such notes instead.
+//! A note is removed when it is read. A create that is not a replacement is also planned twice, so its first plan
+//! removes any note that an abandoned plan has left, and that note cannot permit a takeover. If the first plan does not
+//! know the name yet, it removes all such notes instead.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -16,24 +17,25 @@ use serde_json::Value;
 
 use crate::attributes::ResourceKind;
 
-/// The notes of this process.
+/// The paths of the note files that this process has written.
 static WRITTEN_NOTE_PATHS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
-/// A fact about one object.
+/// A fact about one object that a plan passes to its apply, as an empty file.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PlanToApplyNote {
-    /// This state holds the object, and replaces it under the same name.
+    /// This Terraform state holds the object, and the plan replaces it under the same name.
     Replacing,
     /// A resource keeps the object with this ID, perhaps under another name, so no create may take it over.
     Kept,
-    /// It was planned as an update, although that depends on values that only the apply knows.
+    /// The change was planned as an update, but whether an update is enough depends on values that only the apply
+    /// knows.
     Undecided,
 }
 
 impl PlanToApplyNote {
     pub(crate) fn write(self, kind: ResourceKind, resource: &Value) {
         let path = self.path(kind, resource);
-        // A plan must work in a read-only directory.
+        // Ignore errors, because a plan must work in a read-only directory.
         path.parent().map(fs::create_dir_all);
         written_note_paths().insert(path.clone());
         fs::write(path, "").ok();
@@ -59,7 +61,7 @@ impl PlanToApplyNote {
         fs::remove_file(path).is_ok()
     }
 
-    /// Like [`Self::take`], but leaves a note of this process for the apply.
+    /// Like [`Self::take`], but if this process wrote the note, leaves it for the apply and returns false.
     pub(crate) fn take_from_other_process(self, kind: ResourceKind, resource: &Value) -> bool {
         !self.is_from_this_process(kind, resource) && self.take(kind, resource)
     }

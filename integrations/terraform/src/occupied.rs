@@ -1,5 +1,6 @@
-//! Checks in the plan a create whose addresses are in use. The same plan may destroy their holder, and Terraform plans the two
-//! in either order, so the plan fails only if that destroy would not help: ipamd would keep the block for its old holder.
+//! Checks, during the plan, a create whose addresses are in use. The same plan may destroy the addresses' holder, and
+//! Terraform plans the create and the destroy in either order. So the plan fails only if that destroy would not help,
+//! because ipamd would keep the block for its old holder.
 
 use std::collections::BTreeSet;
 
@@ -42,14 +43,16 @@ pub(crate) async fn check_create(
 ) -> Result<Option<Diagnostic>, Diagnostic> {
     match kind {
         ResourceKind::Pool => Ok(pool_overlap_warning(session, config, planned).await),
-        // Most creates ask for any block and follow no destroy, so a dry run for each would only slow the plan.
+        // Check only a claim with an exact block, or a replacement. Most creates ask for any block and follow no
+        // destroy, so a dry run for each would only slow the plan.
         ResourceKind::Claim if config["cidr"].is_string() || private.ticket.is_some() => {
             let claim = NewClaim {
                 session,
                 config,
                 planned,
             };
-            // A request that fails proves nothing. For example, a viewer may not make a dry run.
+            // Let the plan pass if a request for this check fails, since that proves nothing. For example, the role
+            // `viewer` may not make a dry run.
             match claim.refusal(changing).await {
                 Ok(Some(refusal)) => Err(refusal),
                 Ok(None) | Err(_) => Ok(None),
@@ -71,7 +74,8 @@ impl NewClaim<'_> {
             return Ok(None);
         }
         let mut trial = self.planned.clone();
-        // Under the name of an existing claim, ipamd would compare the request with that claim, and not look at the block.
+        // Use a random name for the dry run. Under the name of an existing claim, ipamd would compare the request with
+        // that claim, and not look at the block.
         if exact.is_some() || config["name"].is_null() {
             trial["name"] = format!("dry-run-{}", marker::random_suffix()).into();
         }
@@ -103,7 +107,7 @@ impl NewClaim<'_> {
         problem: &Problem,
         block: Prefix,
     ) -> Result<Option<Diagnostic>, ProviderError> {
-        // A block that is released already may be free by the time of the apply.
+        // Do not refuse a block that is already released, because it may be free by the time of the apply.
         let held = problem.held().filter(|held| !held.awaits_reclaim());
         let Some((name, held)) = held.and_then(|held| Some((held.claim.clone()?, held))) else {
             return Ok(None);
@@ -145,7 +149,8 @@ impl NewClaim<'_> {
         ))
     }
 
-    /// Any claim of the pool may be destroyed by this plan, so the create must fail only if none of them would make room.
+    /// Returns the error for a new claim in a full pool, or `None` if releasing one of the pool's holders could make
+    /// room. This plan may destroy any of those holders.
     async fn full_pool_refusal(&self, pool_id: &str) -> Result<Option<Diagnostic>, ProviderError> {
         let remote = self.remote_pool(pool_id)?;
         let (pool, holders) = (remote.fetch().await?, list_holders(&remote).await?);
@@ -165,8 +170,9 @@ impl NewClaim<'_> {
         ))
     }
 
-    /// Whether ipamd would return the holder's released block to this claim. Follows the allocator's `find_reusable_grace_block`.
-    /// A generated name and its generated owner are null in the configuration, and match no holder.
+    /// Whether ipamd would return the holder's released block to the new claim. This repeats the logic of the
+    /// allocator's `find_reusable_grace_block`. A generated name and its generated owner are null in the configuration,
+    /// and match no holder.
     fn is_same_holder(&self, holder: &Holder, pool: &Value) -> bool {
         let owner = &self.config["owner"];
         let needs_name = owner.is_null() || pool["returnByName"] == true;
@@ -191,7 +197,8 @@ fn rename_advice(old_name: &str) -> String {
     )
 }
 
-/// Warns of a new root pool that overlaps an existing pool. The plan may yet turn out to shrink or destroy that pool.
+/// Warns of a new root pool that overlaps an existing pool. This is not an error, because the same plan may shrink or
+/// destroy the existing pool.
 async fn pool_overlap_warning(
     session: &ProviderSession,
     config: &Value,

@@ -29,7 +29,8 @@ pub(crate) fn validate_config_offline(
     kind: ResourceKind,
     config: &Value,
 ) -> Result<(), ProviderError> {
-    // A generated configuration has both.
+    // Allow both `name` and `name_prefix` if the name starts with the prefix, because a configuration that Terraform
+    // generates for an import has both.
     let names = config["name"].as_str().zip(config["name_prefix"].as_str());
     let is_generated = names.is_some_and(|(name, prefix)| name.starts_with(prefix));
     if kind == ResourceKind::Claim
@@ -94,7 +95,8 @@ pub(crate) fn validate_config_offline(
     if is_fully_known(config) {
         return Err(problem.into());
     }
-    // The request lacks the unknown attributes, and those may also turn out to be null.
+    // Ignore the errors about missing fields, because the request lacks the unknown attributes. Those attributes may
+    // also turn out to be null.
     let mut fields = problem.fields();
     fields.retain(|field| field.problem != "is missing");
     if fields.is_empty() {
@@ -104,7 +106,7 @@ pub(crate) fn validate_config_offline(
     }
 }
 
-/// No create request has this value, so the server's parser does not check it.
+/// Validates `dhcp_grace_seconds`. No create request has this value, so the server's parser does not check it.
 fn validate_dhcp_grace(seconds: &Value) -> Result<(), Diagnostic> {
     if !is_fully_known(seconds) || serde_json::from_value::<Option<u32>>(seconds.clone()).is_ok() {
         return Ok(());
@@ -116,7 +118,8 @@ fn validate_dhcp_grace(seconds: &Value) -> Result<(), Diagnostic> {
     Err(invalid_attribute_error("dhcp_grace_seconds", detail))
 }
 
-/// The valid keys of the first object in a value that sets none of them.
+/// Finds the first object in `value` that sets none of its attributes, and returns the names of those attributes for an
+/// error message.
 fn keys_hint_for_empty_object(kind: &AttributeType, value: &Value) -> Option<String> {
     match kind {
         AttributeType::List(item) => {
@@ -135,7 +138,7 @@ fn keys_hint_for_empty_object(kind: &AttributeType, value: &Value) -> Option<Str
     }
 }
 
-/// Plans a change. `refreshed` is from the refresh of `prior`.
+/// Plans the create or change of a resource. `refreshed` is the private data from the refresh of `prior`.
 pub(crate) async fn plan_resource(
     session: &ProviderSession,
     kind: ResourceKind,
@@ -178,7 +181,8 @@ pub(crate) async fn plan_resource(
     }
     let changed = differing_attributes(kind, prior, &state);
     for Attribute { name, .. } in kind.attributes() {
-        // The protocol lets a provider keep the state's spelling of a value, but not turn null into a value or back.
+        // Keep the state's spelling of each value whose meaning is unchanged. Terraform's protocol allows that, but not
+        // turning null into a value or back.
         if !changed.iter().any(|one| one.name == *name)
             && !prior[name].is_null()
             && !state[name].is_null()
@@ -241,7 +245,7 @@ fn with_unconfigured_values(kind: ResourceKind, prior: &Value, config: &Value) -
             _ => attribute.default.clone(),
         };
     }
-    // A claim has at most one of these, so setting one clears the other.
+    // A claim cannot have both `router` and `in_dhcp_range`, so setting one clears the other.
     for (set, other) in [("router", "in_dhcp_range"), ("in_dhcp_range", "router")] {
         if config[other].is_null() && prior[other] == true && !config[set].is_null() {
             state[other] = config[set]
@@ -252,7 +256,8 @@ fn with_unconfigured_values(kind: ResourceKind, prior: &Value, config: &Value) -
     state
 }
 
-/// An existing resource changes its tenant only if the configuration names another one.
+/// Returns the tenant to plan for a resource. An existing resource changes its tenant only if the configuration names
+/// another tenant. If only `IPAMCTL_TENANT` does, the plan fails.
 fn planned_tenant(
     session: &ProviderSession,
     prior: &Value,

@@ -25,12 +25,13 @@ use crate::value::list_items;
 pub(crate) enum DestroyCause {
     /// The pool was removed from the configuration, or a change replaces it and the resources that refer to its `id`.
     Configuration,
-    /// `-replace`, a taint or a trigger replaces the pool alone.
+    /// `-replace`, a taint or a trigger replaces only the pool, and not the resources that refer to it.
     Request,
 }
 
-/// Fails if ipamd will refuse to delete the pool that has the state `prior`, and returns warnings if it may. `successor` is the
-/// planned state of the pool's replacement, or null. `is_in_state` says whether Terraform has shown an object with this ID yet.
+/// Fails if ipamd will refuse to delete the pool that has the state `prior`, and returns warnings if ipamd may refuse.
+/// `successor` is the planned state of the pool's replacement, or null. `is_in_state` says whether Terraform has shown
+/// an object with this ID yet.
 pub(crate) async fn check_pool_destroy(
     session: &ProviderSession,
     prior: &Value,
@@ -112,9 +113,11 @@ pub(crate) fn destroy_settings(planned: &Value) -> Value {
     names.map(|name| (name, planned[name].clone())).collect()
 }
 
-/// The state of a pool for its destroy. Terraform shows a destroy only the old state, so this adds what the replacement's
-/// configuration permits. That needs the same name: under another one, `create_before_destroy` plans the destroy again, and
-/// without the replacement.
+/// Returns a pool's state for its destroy, with `skip_grace_on_destroy = true` and `dhcp_grace_seconds = 0` taken over
+/// from its replacement, `successor`. Terraform shows a destroy only the old state.
+///
+/// The settings are taken over only if the name stays the same. Under another name, `create_before_destroy` plans the
+/// destroy again, without the replacement.
 pub(crate) fn with_successor_settings(prior: &Value, successor: &Value) -> Value {
     let mut state = prior.clone();
     for (name, permitting) in [
@@ -132,7 +135,8 @@ fn has_same_name(prior: &Value, successor: &Value) -> bool {
     prior["tenant"] == successor["tenant"] && prior["name"] == successor["name"]
 }
 
-/// Whether `create_before_destroy` would let the successor take over the pool, with its claims and released blocks.
+/// Whether `create_before_destroy` would let the pool's replacement, `successor`, take over the pool, with its claims
+/// and released blocks.
 fn may_take_over(remote: &RemoteObject<'_>, prior: &Value, successor: &Value) -> bool {
     let held = resource_blocks(prior);
     let keeps_addresses = reshape::planned_pool_cidrs(prior, successor).is_none_or(|wanted| {
@@ -143,7 +147,8 @@ fn may_take_over(remote: &RemoteObject<'_>, prior: &Value, successor: &Value) ->
     keeps_addresses && require_existing_matches_plan(remote, successor, prior, false).is_ok()
 }
 
-/// Why the destroy fails even after all holders are released, with the remedy.
+/// Returns why the pool's destroy would fail even after all its holders are released, with the remedy. Returns `None`
+/// if nothing is in the way.
 fn refusal_reason(pool: &Value, holders: &[Holder], state: &Value) -> Option<String> {
     if state["skip_grace_on_destroy"] == true {
         return None;

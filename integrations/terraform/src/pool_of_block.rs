@@ -11,13 +11,15 @@ use crate::convert::parse_cidr_or_address;
 use crate::diagnostic::{Diagnostic, ProviderError};
 use crate::session::ProviderSession;
 
-/// Whether a claim's create request has a block, and nothing that selects a pool. `family` selects the default class.
+/// Whether a claim's create request has a `cidr`, but nothing that selects a pool. `family` counts as a selection,
+/// because it selects the default class.
 pub(crate) fn needs_pool(request: &Value) -> bool {
     let sources = ["pool", "poolSelector", "nodeBlock", "class", "family"];
     !request["cidr"].is_null() && sources.iter().all(|field| request[*field].is_null())
 }
 
-/// The create request of a claim, with a pool if it [`needs_pool`]. It never chooses between several.
+/// Adds the pool that contains the block to a claim's create request, if the request [`needs_pool`]. Fails if no pool
+/// contains the block, or if several do.
 pub(crate) async fn with_pool_of_block(
     session: &ProviderSession,
     tenant: &Name,

@@ -8,39 +8,45 @@ use crate::diagnostic::Diagnostic;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ResourcePrivateState {
-    /// From a refresh: why the object no longer belongs to the resource. The refresh itself does not fail, because it also runs
-    /// for resources that were removed from the configuration.
+    /// Set by a refresh: the error that says why the object no longer belongs to the resource. The plan reports this
+    /// error. The refresh itself does not fail, because it also runs for resources that were removed from the
+    /// configuration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lost: Option<Diagnostic>,
-    /// From a refresh: the former state of a pool whose blocks, place, name, exclusions or DHCP ranges were changed outside Terraform.
+    /// Set by a refresh: the former state of a pool whose blocks, parent, space, name, exclusions or DHCP ranges were
+    /// changed outside Terraform. Otherwise null.
     #[serde(skip_serializing_if = "Value::is_null")]
     pub(crate) before: Value,
-    /// From a refresh: the pool that has a claim's block, if the state names another.
+    /// Set by a refresh: the pool that has the claim's block, if the state names another pool. Otherwise null.
     #[serde(skip_serializing_if = "Value::is_null")]
     pub(crate) pool: Value,
-    /// The names that a claim had before it was renamed outside Terraform, and that its configuration may still have. Unlike the
-    /// other fields, every call passes this on.
+    /// The names that a claim had before it was renamed outside Terraform, and that its configuration may still have.
+    /// Unlike the other fields, this list is passed on by every refresh, plan and apply.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) former_names: Vec<Value>,
-    /// From a plan: the ID that was noted as kept, which a second plan for a replacement withdraws.
+    /// Set by a plan: the ID for which the plan wrote a `PlanToApplyNote::Kept`. If Terraform plans the resource again
+    /// as a replacement, that second plan removes the note.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) kept_id: Option<String>,
-    /// From a plan: another resource keeps the object that has the name of this create.
+    /// Set by a plan: whether another resource keeps the object whose name this create asks for.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_name_kept: bool,
-    /// From a plan: identifies the resource. Terraform plans a replacement twice, and passes this from the first to the second.
+    /// Set by a plan: a random ID of the resource. Terraform plans a replacement twice, and passes the ticket from the
+    /// first plan to the second.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ticket: Option<String>,
-    /// From a plan: the create may take over the object that has this state.
+    /// Set by a plan: the identity attributes of the existing object that this create may take over. Otherwise null.
     #[serde(skip_serializing_if = "Value::is_null")]
     pub(crate) replaces: Value,
-    /// From the plan of a pool's create: its settings for a destroy. Terraform also passes them to the destroy of a replacement.
+    /// Set by the plan of a pool's create: the new pool's settings that affect a destroy. In a replacement, Terraform
+    /// also passes them to the destroy of the old pool.
     #[serde(skip_serializing_if = "Value::is_null")]
     pub(crate) successor: Value,
 }
 
 impl ResourcePrivateState {
-    /// Data from another version of the provider is ignored.
+    /// Decodes the private data. Data that does not parse, as from another version of the provider, yields the
+    /// defaults.
     pub(crate) fn decode(bytes: &[u8]) -> Self {
         serde_json::from_slice(bytes).unwrap_or_default()
     }

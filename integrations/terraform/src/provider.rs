@@ -1,4 +1,4 @@
-//! The provider's calls, in terms of values: what [`plugin`](crate::plugin) has decoded.
+//! Implements Terraform's calls to the provider, on the JSON values that [`plugin`](crate::plugin) has decoded.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -31,19 +31,23 @@ pub(crate) struct Provider {
 /// What the calls of one plan or apply have shown so far.
 #[derive(Default)]
 struct TerraformRunState {
-    /// The identities of the objects in the state, by ID.
+    /// The identity attributes (marker, generation, creation time and owner) of the objects in the Terraform state, by
+    /// kind and ID.
     identities: BTreeMap<(ResourceKind, String), Vec<Value>>,
     /// The resource that manages or deletes each ID.
     planned: BTreeMap<(ResourceKind, String), ResourceIdReservation>,
-    /// The resources whose ID is not known yet, with their names if only the tenant is missing.
+    /// The kind of each resource whose ID is not known yet, with the resource's name if only the tenant is unknown.
     without_id: BTreeSet<(ResourceKind, Option<String>)>,
-    /// The IDs of the deleted objects that have a configured name.
+    /// The IDs of the objects that the plan deletes, except for claims with a generated name.
     deleted: BTreeSet<(ResourceKind, String)>,
-    /// The ticket of the create that has each claim's ID as its `previous_name`.
+    /// Maps each claim ID that a new resource has as its `previous_name` to that resource's ticket (its random ID in
+    /// this plan).
     previous_ids: BTreeMap<String, String>,
-    /// The ticket of the resource that deletes each claim, by its current and former IDs.
+    /// Maps the current and former IDs of each claim that the plan deletes to the ticket (random ID in this plan) of
+    /// the deleting resource.
     deleted_claims: BTreeMap<String, String>,
-    /// The state of each pool, by ID. Terraform plans a tainted pool as a create, without its state.
+    /// The prior state of each pool, by ID. It is stored here because Terraform plans a tainted pool as a create,
+    /// without its state.
     pool_states: BTreeMap<String, Value>,
     destroyed_pools: DestroyedPools,
     requested_blocks: RequestedBlocks,
@@ -91,7 +95,8 @@ impl Provider {
         })
     }
 
-    /// Records a resource of the state. Terraform shows each to the provider before it plans it, even a tainted one.
+    /// Records the identity of a resource in the prior state. Terraform shows each resource to the provider before
+    /// planning it, even a tainted one.
     pub(crate) fn record_prior_state_identity(&self, kind: ResourceKind, state: &Value) {
         if let Some(id) = state["id"].as_str() {
             let mut run = lock_mutex(&self.run);
@@ -128,7 +133,7 @@ impl Provider {
             names.retain(|name| *name != outcome.state["name"]);
         }
         self.record_prior_state_identity(kind, &outcome.state);
-        // Only a plan refreshes, so such a note is from an earlier one.
+        // Remove any `Undecided` note. Only a plan refreshes, so the note must be left over from an earlier plan.
         PlanToApplyNote::Undecided.take(kind, &outcome.state);
         Ok(())
     }
@@ -236,7 +241,8 @@ impl Provider {
         Ok(())
     }
 
-    /// Checks a resource's plan against those of the others, in whichever order they come. Returns its ID, if that is known.
+    /// Records a resource's plan, and checks it against the plans of the other resources, in whichever order they come.
+    /// Returns the resource's ID, if that is known.
     fn record_plan(
         &self,
         kind: ResourceKind,
@@ -285,7 +291,9 @@ impl Provider {
         }
         if let Some(old) = held_id.filter(|_| replace.is_empty()) {
             let may_rename = id.as_deref() != Some(old);
-            // A pool keeps its name as an alias, and an adoption must not depend on a note that a saved plan can lack.
+            // Keep other resources of this plan from using the old ID. A renamed pool keeps its old name as an alias.
+            // For a claim with `adopt_existing`, the `Kept` note is not enough, because a saved plan can be applied
+            // without the note files.
             if may_rename && (kind != ResourceKind::Claim || session.adopt_existing) {
                 self.reserve_resource_id(kind, old, ticket, IdUsage::Renames)?;
             }
@@ -310,7 +318,7 @@ impl Provider {
         Ok(id)
     }
 
-    /// Checks both halves of a replacement that a change of the configuration causes.
+    /// Checks the destroy and the create of a replacement that a change of the configuration causes.
     async fn check_replacement(
         &self,
         kind: ResourceKind,
@@ -473,7 +481,8 @@ impl Provider {
             .or_insert(own)
             .clone();
         let usages = [usage, other.usage];
-        // The old object of a `create_before_destroy` is planned after the new one is applied.
+        // Allow the same resource, two deletions, and a deletion after an applied create. With `create_before_destroy`,
+        // Terraform plans the old object's destroy after it has applied the new object.
         if other.ticket == ticket
             || matches!(
                 usages,
@@ -526,7 +535,8 @@ impl Provider {
             {
                 Ok(state) => outcome.state = state,
                 Err(failure) => {
-                    // No later apply would repeat a generated name. Terraform keeps this state as tainted, and cleans it up.
+                    // If a claim with a generated name may have been created, return a state with that name, which no
+                    // later apply would generate again. Terraform keeps the state as tainted, and cleans the claim up.
                     if failure.is_outcome_unknown() && named["name_prefix"].is_string() {
                         outcome.state = apply::fill_unknown_values(&named, &Value::Null);
                     }

@@ -1,4 +1,5 @@
-//! Protects the state during the recovery after a restore, when it may be the only record of the addresses in use.
+//! Protects the Terraform state during the recovery after a restore, when that state may be the only record of the
+//! addresses in use.
 //!
 //! 1. A missing object is an error, because it may be newer than the backup.
 //! 2. An object that may be older than the state never changes the state.
@@ -21,18 +22,19 @@ pub(crate) async fn find_unless_deleted(
     state: &Value,
 ) -> Result<Option<(Value, ObjectOwnership)>, ProviderError> {
     let found = find_with_ownership(remote, state).await?;
-    // A create that got no response has left no block in the state.
+    // A claim without a `cidr` in the state comes from a create that got no response, so the state has no block to
+    // protect.
     if found.is_some() || (remote.kind == ResourceKind::Claim && state["cidr"].is_null()) {
         return Ok(found);
     }
     if remote.active_restore_revision().await?.is_some() {
         return Err(unrecovered_error(remote.kind, state, "was not found"));
     }
-    // A recovery may have added the object and ended since the first read.
+    // Read again, because a recovery may have added the object and ended since the first read.
     find_with_ownership(remote, state).await
 }
 
-/// Whether a recovery is active, and has not brought this object up to date.
+/// Whether a recovery is active, and has not brought this object up to date with the Terraform state.
 pub(crate) async fn may_be_older_than_state(
     remote: &RemoteObject<'_>,
     state: &Value,
@@ -49,13 +51,15 @@ pub(crate) async fn may_be_older_than_state(
                 && object["status"]["generation"].as_u64() <= state["generation"].as_u64()
         }
     };
-    // Other evidence, such as a lease, may have confirmed the backup's block.
+    // The object is also outdated if it lacks a block that the state has. Other evidence, such as a DHCP lease, may
+    // have confirmed the backup's older block.
     let held = resource_blocks(&remote.to_attributes(object));
     let mut used = resource_blocks(state).into_iter();
     Ok(is_unrecovered || used.any(|block| !held.iter().any(|one| one.contains(block))))
 }
 
-/// The warning for a data source that is read during a recovery. It has no earlier state to compare with.
+/// Returns a warning if a data source is read during a recovery. A data source has no earlier state that could show
+/// whether its data is out of date.
 pub(crate) async fn outdated_data_warning(
     session: &ProviderSession,
     tenant: &Value,
@@ -67,7 +71,8 @@ pub(crate) async fn outdated_data_warning(
     Ok(restore.map(|_| Diagnostic::new("The data may be out of date", detail)))
 }
 
-/// The error for an object that the recovery has yet to record. `finding` completes a sentence about it.
+/// The error for an object that the recovery has yet to record. `finding` completes a sentence about the object, such
+/// as "was not found".
 pub(crate) fn unrecovered_error(kind: ResourceKind, state: &Value, finding: &str) -> ProviderError {
     let (noun, id) = (kind.noun(), state["id"].as_str().unwrap_or_default());
     let detail = format!(

@@ -16,7 +16,8 @@ use crate::schema::AttributeRole;
 use crate::session::ProviderSession;
 use crate::value::list_items;
 
-/// Returns the new state, which is null if the object is gone, and what the plan needs to know besides.
+/// Refreshes a resource. Returns its new state, which is null if the object is gone, and the private data that its plan
+/// needs.
 pub(crate) async fn refresh_state(
     session: &ProviderSession,
     kind: ResourceKind,
@@ -44,7 +45,8 @@ pub(crate) async fn refresh_state(
     for attribute in kind.attributes() {
         let name = &attribute.name;
         let is_changed = changed.iter().any(|one| one.name == *name);
-        // A default is filled in for a state that an earlier version of the provider wrote.
+        // Fill in a computed attribute that is null in the state, as in a state that an earlier version of the provider
+        // wrote.
         let is_new = state[name].is_null() && attribute.is_computed();
         if matches!(
             attribute.role,
@@ -58,7 +60,8 @@ pub(crate) async fn refresh_state(
             private.before = state.clone();
         }
     }
-    // The state keeps a configured pool. Otherwise an unchanged configuration would seem to ask for another one.
+    // If the configuration names the claim's pool, keep that name in the state, and put the actual pool into the
+    // private data. Otherwise an unchanged configuration would seem to ask for another pool.
     let names_pool = ["pool_selector", "node_block", "class"]
         .iter()
         .all(|name| state[*name].is_null())
@@ -67,7 +70,8 @@ pub(crate) async fn refresh_state(
         private.pool = std::mem::replace(&mut current["pool"], state["pool"].clone());
     }
     if current != *state && may_be_older_than_state(&remote, state, &object).await? {
-        // Outputs also differ without a restore, as those of a claim do after a change of its pool.
+        // Fail only if a configurable attribute differs. Output attributes also differ without a restore, as a claim's
+        // do after a change of its pool.
         let mut changed = differing_attributes(kind, state, &current).into_iter();
         if let Some(input) = changed.find(|one| one.role != AttributeRole::Output) {
             let finding = format!("differs from the state in {}", input.name);
@@ -75,7 +79,7 @@ pub(crate) async fn refresh_state(
         }
         let mut kept = state.clone();
         if kind == ResourceKind::Pool {
-            // The recovery may have created the pool again.
+            // Take the pool's current marker and creation time, because the recovery may have created the pool again.
             for name in ["marker", "created_at"] {
                 kept[name] = current[name].take();
             }
@@ -182,7 +186,8 @@ pub(crate) fn unconfigured_lease_warning(claim: &Value) -> Option<Diagnostic> {
     Some(Diagnostic::new("The claim has a lease", detail))
 }
 
-/// An object without what ipamd or its manager has added, unless the state lists it. An apply therefore leaves that alone.
+/// Returns the object without the labels, annotations and exclusions that ipamd or the object's manager has added,
+/// unless the state lists them. An apply therefore leaves those additions alone.
 pub(crate) fn without_automatic_changes(
     kind: ResourceKind,
     object: &Value,
@@ -199,7 +204,8 @@ pub(crate) fn without_automatic_changes(
         .iter()
         .map(|(key, _)| *key)
         .filter(|key| *key != TERRAFORM_MARKER_ANNOTATION)
-        // Before state version 6, only this annotation records that a pool has taken in hosts.
+        // Hide this annotation too. Before state version 6, it is the only record that a pool has taken over hosts, so
+        // an apply must not remove it.
         .chain((kind == ResourceKind::Pool).then_some(TAKEN_FROM_ANNOTATION));
     for (field, key) in labels.chain(annotations.map(|key| ("annotations", key))) {
         if let Some(all) = object.get_mut(field).and_then(Value::as_object_mut)
@@ -211,7 +217,8 @@ pub(crate) fn without_automatic_changes(
     object
 }
 
-/// A pool without the changes that ipamd makes to keep gateways in place when the pool grows. They are not drift.
+/// Returns the pool without the changes that ipamd makes to keep gateways in place when the pool grows. Terraform must
+/// not report those changes as drift.
 fn without_gateway_pinning(pool: &Value, state: &Value) -> Value {
     let mut object = pool.clone();
     if let Some(exclude) = object.get_mut("exclude").and_then(Value::as_array_mut) {
@@ -221,11 +228,12 @@ fn without_gateway_pinning(pool: &Value, state: &Value) -> Value {
                     .any(|listed| listed == one.get("addresses").unwrap_or(one))
         });
     }
-    // ipamd lists the CIDRs of a child pool only if there are several.
+    // Fill in `cidrs` if the state has it, because ipamd lists the CIDRs of a child pool only if there are several.
     if !state["cidrs"].is_null() && object["cidrs"].is_null() {
         object["cidrs"] = object["status"]["allocatedCIDRs"].clone();
     }
-    // The rule `first` or `last` is then shown as the address at which the gateway has stayed.
+    // When a pool grows, ipamd replaces the gateway rule `first` or `last` with the address at which the gateway has
+    // stayed. Put the configured rule back.
     let restore_rule = |network: &mut Value, configured: &Value| {
         let gateway = &network["gateway"];
         let is_unchanged = gateway.is_string()

@@ -21,7 +21,7 @@ use crate::session::{ProviderSession, parse_name_attribute};
 pub(crate) struct RemoteObject<'a> {
     pub(crate) session: &'a ProviderSession,
     pub(crate) kind: ResourceKind,
-    /// For a tenant, its own name.
+    /// The object's tenant. If the object is a tenant, this is its own name.
     pub(crate) tenant: Name,
     pub(crate) name: Name,
 }
@@ -48,7 +48,7 @@ impl<'a> RemoteObject<'a> {
         })
     }
 
-    /// Its ID, by which it is imported.
+    /// The object's ID, by which it is imported: a tenant's name, or `TENANT/NAME`.
     pub(crate) fn id(&self) -> String {
         match self.kind {
             ResourceKind::Tenant => self.name.to_string(),
@@ -56,7 +56,7 @@ impl<'a> RemoteObject<'a> {
         }
     }
 
-    /// The attributes of a response.
+    /// Converts the object in an API response to a resource's attributes.
     pub(crate) fn to_attributes(&self, object: &Value) -> Value {
         convert::object_to_attributes(self.kind, &self.tenant, object)
     }
@@ -78,7 +78,8 @@ impl<'a> RemoteObject<'a> {
         };
         match failure.code() {
             Some(Code::PoolNotFound | Code::ClaimNotFound) => Ok(None),
-            // A caller without a role in the tenant gets the same response, and must not lose its state to it.
+            // Trust "tenant not found" only if the caller can see all tenants. A caller without a role in the tenant
+            // gets the same response, and Terraform would then drop the resource from the state.
             Some(Code::TenantNotFound) => {
                 let caller = self.session.client()?.whoami_show().await?.body;
                 if !caller.access_control || caller.roles.iter().any(|role| role.tenant.is_none()) {
@@ -96,13 +97,13 @@ impl<'a> RemoteObject<'a> {
         }
     }
 
-    /// The first revision after the last restore, while its recovery is active.
+    /// The first revision after the last restore. `None` if no recovery is active.
     pub(crate) async fn active_restore_revision(&self) -> Result<Option<u64>, ProviderError> {
         let client = self.session.client()?;
         let answer = client.tenant_recovery_show(&self.tenant).await;
         match self.session.record_reachability(answer) {
             Ok(Answer { body, .. }) => Ok(body.restore_revision.filter(|_| body.active)),
-            // A server before 0.3.0 lacks the route.
+            // A server before 0.3.0 lacks this route, so assume that no recovery is active.
             Err(failure) if failure.code() == Some(Code::NotFound) => Ok(None),
             Err(failure) => Err(failure),
         }
@@ -135,7 +136,8 @@ impl<'a> RemoteObject<'a> {
         })
     }
 
-    /// The object under this name, and how it relates to a resource's state. If the pool was renamed, `self` follows it.
+    /// Fetches the object with this name, and decides whether it belongs to the resource with this `state`. If the name
+    /// is an alias of a renamed pool, `self.name` becomes the pool's new name.
     pub(crate) async fn find_by_name(
         &mut self,
         state: &Value,
@@ -148,7 +150,8 @@ impl<'a> RemoteObject<'a> {
         {
             self.name = parse_name_attribute("name", renamed)?;
             found = self.fetch_if_exists().await?;
-            // A pool that has absorbed this one may have gained its marker, but is not its object.
+            // Also compare the creation time. A pool into which the resource's pool was merged may have gained the
+            // resource's marker, but is not its object.
             let is_own = |object: &Value| {
                 object["status"]["createdAt"] == state["created_at"]
                     && marker::determine_ownership(state, object, &self.to_attributes(object))
@@ -172,7 +175,7 @@ impl<'a> RemoteObject<'a> {
         }))
     }
 
-    /// Refuses the view that ipamd shows for a pool's former name.
+    /// Fails if `object` is not a pool itself, but what ipamd returns for an alias, a pool's former name.
     pub(crate) fn refuse_former_pool_name(&self, object: &Value) -> Result<(), Diagnostic> {
         let pools = &object["status"]["aliasOf"];
         if pools.is_null() {
@@ -213,7 +216,8 @@ impl<'a> RemoteObject<'a> {
             .map(drop)
     }
 
-    /// Reshapes the object that has this state, and returns a claim's new generation.
+    /// Sends one rename, move, resize, growth or handover for the object that has this state. Returns the new
+    /// generation of a claim, and `None` for a pool.
     pub(crate) async fn apply_step(
         &self,
         step: &ReshapeStep,
@@ -229,7 +233,8 @@ impl<'a> RemoteObject<'a> {
         state: &Value,
     ) -> Result<Option<u64>, ProviderError> {
         let generation = state["generation"].as_u64().unwrap_or_default();
-        // An imported claim keeps the marker of the workspace that created it, whose state may still have it.
+        // Send the marker only if it is not another workspace's. An imported claim keeps the marker of the workspace
+        // that created it, whose state may still have the claim.
         let is_own = marker::creator_workspace(state).is_none_or(|it| self.session.workspace == it);
         let marker = state["marker"].as_str().filter(|_| is_own);
         self.session.record_reachability(
@@ -296,7 +301,7 @@ impl<'a> RemoteObject<'a> {
     }
 }
 
-/// A list of a tenant.
+/// Which of a tenant's lists to read from the API.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Listing {
     Pools,

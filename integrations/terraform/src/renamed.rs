@@ -1,4 +1,4 @@
-//! Finds a resource's object under another name, if its own leads to no object or to another one.
+//! Finds a resource's object under another name, if the name in the state leads to no object or to a different object.
 //!
 //! An imported claim has no marker, and a rename or growth changes its generation. The history links those generations.
 
@@ -13,7 +13,8 @@ use crate::marker::{ObjectOwnership, determine_ownership};
 use crate::remote::{Listing, RemoteObject, list_all_pages};
 use crate::session::parse_name_attribute;
 
-/// The object of a resource, or else the one that is in its place. `remote` follows a rename.
+/// Finds the object of a resource, even under another name, or else the object that has taken its place. If the object
+/// was renamed, `remote.name` becomes its new name.
 pub(crate) async fn find_with_ownership(
     remote: &mut RemoteObject<'_>,
     state: &Value,
@@ -38,7 +39,7 @@ pub(crate) async fn find_with_ownership(
             remote.name = parse_name_attribute("name", &object["name"])?;
             Ok(Some((object, relation)))
         }
-        // The role `node` may not list.
+        // Ignore `Forbidden`, because the access role `node` may not list objects.
         Err(failure) if !matches!(failure.code(), Some(Code::TenantNotFound | Code::Forbidden)) => {
             Err(failure)
         }
@@ -50,7 +51,8 @@ fn is_reached_by_alias(pool: &Value, state: &Value) -> bool {
     pool["name"] != state["name"] || !pool["status"]["aliasOf"].is_null()
 }
 
-/// A renamed pool whose alias was freed. Pools of one import share a creation time, so one without a marker must also be in place.
+/// Searches the tenant's pools for a renamed pool whose alias was freed. Pools of one import share a creation time, so
+/// a pool without a marker must also have the state's blocks, space and parent.
 async fn find_pool(
     remote: &RemoteObject<'_>,
     state: &Value,
@@ -70,7 +72,7 @@ async fn find_pool(
                     .iter()
                     .any(|one| ["allocated_cidrs", "space", "parent"].contains(&one.name.as_str())))
     });
-    // The parts of a split pool have its marker.
+    // Also compare the creation time, because the parts of a split pool have the original pool's marker.
     Ok(found.map(|pool| {
         if pool["status"]["createdAt"] == state["created_at"] {
             (pool, ObjectOwnership::Own)
@@ -80,8 +82,9 @@ async fn find_pool(
     }))
 }
 
-/// The claim that continues the state's generation. If only lost history could prove that, it counts as foreign, so that the plan
-/// fails instead of allocating another block.
+/// Searches the block's history for the claim that continues the state's generation after renames or growth. If only
+/// lost history could prove the link, the claim counts as `Foreign`, so that the plan fails instead of allocating
+/// another block.
 async fn find_claim(
     remote: &RemoteObject<'_>,
     state: &Value,

@@ -1,4 +1,5 @@
-//! Checks the plan of a replacement, which gives up a block. Terraform destroys first, so a create that fails leaves none.
+//! Checks the plan of a replacement, which gives up a block. Terraform destroys first, so a create that fails leaves
+//! the resource without any block.
 
 use api::problem::{Code, Problem};
 use api::views::Pool;
@@ -19,7 +20,8 @@ use crate::{marker, vlan};
 
 const MAY_FAIL_SUMMARY: &str = "The replacement may fail after the destroy";
 
-/// Names the addresses that are released. They are in the summary, because Terraform shows one warning for each summary.
+/// Returns the warning that names the addresses which a replacement releases. The addresses are in the summary, because
+/// Terraform shows only one warning for each summary.
 pub(crate) fn replacement_warning(
     kind: ResourceKind,
     prior: &Value,
@@ -47,8 +49,9 @@ pub(crate) fn replacement_warning(
     Some(Diagnostic::new(summary, detail).at_attribute(replace.first()?))
 }
 
-/// Tries the create as a dry run. A refusal that the resource's own destroy may resolve is only a warning. The plan of the create,
-/// which follows, fails if that destroy cannot help: see [`occupied`](crate::occupied).
+/// Tries the create of a replacement as a dry run. A refusal that the resource's own destroy may resolve is only a
+/// warning. The plan of the create, which follows, fails if that destroy cannot help: see
+/// [`occupied`](crate::occupied).
 pub(crate) async fn dry_run_replacement(
     session: &ProviderSession,
     kind: ResourceKind,
@@ -70,7 +73,8 @@ pub(crate) async fn dry_run_replacement(
     };
     let source = tenant_qualified_name(tenant, &config["pool"])
         .or_else(|| tenant_qualified_name(tenant, &config["parent"]));
-    // Without its unknown values, a request shows only whether the role allows its pool.
+    // If some values are unknown, warn that the create cannot be checked. A dry run without those values shows only
+    // whether the access role allows the pool.
     let unchecked = (!is_fully_known(config)).then(|| unknown_values_warning(kind, prior, others));
     if unchecked.is_some() && source.is_none() {
         return Ok(unchecked);
@@ -98,7 +102,8 @@ pub(crate) async fn dry_run_replacement(
     let holder = holder.as_ref().map(Name::as_str);
     let vlan_holder = failure.problem().and_then(|it| it.facts.get("pool"));
     let may_free = match failure.code() {
-        // A viewer may plan. A role that allows the destroy must allow the create too.
+        // Let the plan pass if the access role forbids the destroy too, as `viewer` does, which may still plan. A role
+        // that allows the destroy must also allow the create.
         Some(Code::Forbidden) => {
             let old = RemoteObject::from_attributes(session, kind, prior)?;
             if !old.may_delete().await? {
@@ -122,7 +127,9 @@ pub(crate) async fn dry_run_replacement(
     Ok(may_fail_warning(failure, config))
 }
 
-/// `create_before_destroy` also applies to a resource's pool, and makes the replacement of that pool fail.
+/// The warning for a replacement whose create cannot be tried, because some values are unknown. It does not advise
+/// `create_before_destroy` if the resource's pool is replaced too: Terraform would also apply that setting to the pool,
+/// whose replacement would then fail.
 fn unknown_values_warning(
     kind: ResourceKind,
     prior: &Value,
@@ -155,7 +162,8 @@ pub(crate) fn exact_blocks(config: &Value) -> Vec<Prefix> {
     entries.filter_map(convert::parse_cidr_or_address).collect()
 }
 
-/// The bounds of the replaced pool that a resource follows. Only the unknown `id` of that pool shows that it does.
+/// If the resource refers to a pool that this plan replaces, returns the blocks within which the new pool will lie. The
+/// only sign of that reference is an unknown `pool` or `parent`, which comes from the pool's unknown `id`.
 fn followed_pool_bounds<'a>(
     kind: ResourceKind,
     prior: &Value,
@@ -171,7 +179,8 @@ fn followed_pool_bounds<'a>(
     )?)
 }
 
-/// The blocks in which the successor of a replaced pool lies: its own if the configuration has them, or else its parent's.
+/// The blocks within which the replacement of a pool will lie: its own blocks if the configuration states them, or else
+/// those of its parent's replacement.
 pub(crate) fn successor_bounds(
     prior: &Value,
     config: &Value,
@@ -202,7 +211,8 @@ pub(crate) async fn require_block_in_successor(
         !others.replaced.contains_key(&id) && prior["id"] != id
     };
     for block in exact_blocks(config) {
-        // The unknown value may also turn out to be another pool.
+        // Accept a block in any replaced or staying pool, because the unknown pool reference may turn out to name
+        // another pool.
         let mut successors = others.successor_bounds.values().flatten();
         if successors.any(|bound| bound.contains(block))
             || innermost_pools(session, &tenant, block)

@@ -1,4 +1,5 @@
-//! Compares the exact blocks that the creates of one plan ask for. A dry run cannot do that, because none of them exists yet.
+//! Compares the exact blocks that the creates of one plan ask for. A dry run cannot do that, because none of the blocks
+//! is allocated yet.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +14,10 @@ use crate::value::is_fully_known;
 
 #[derive(Default)]
 pub(crate) struct RequestedBlocks {
-    /// The blocks of each new pool whose configuration has them, by the pool's ID.
+    /// The configured blocks of each pool that the plan creates, by the pool's ID.
     new_pools: BTreeMap<String, Vec<Prefix>>,
-    /// The blocks that new claims and child pools ask for, each with the ticket of its resource, by their kind and the ID of
-    /// their pool.
+    /// The blocks that new claims and child pools ask for, by resource kind and the ID of their pool. Each block comes
+    /// with the ticket (random ID in this plan) of its resource.
     requests: BTreeMap<(ResourceKind, String), Vec<(Prefix, String)>>,
 }
 

@@ -11,7 +11,8 @@ use crate::attributes::ResourceKind;
 use crate::convert::{parse_cidr_or_address, tenant_qualified_name};
 use crate::value::{is_fully_known, list_items};
 
-/// The attributes of a pool that a change of the address plan concerns. A merge or an insert moves DHCP ranges.
+/// The attributes of a pool that a change of the address plan can alter. They include `dhcp_ranges`, because a merge or
+/// an insert moves DHCP ranges.
 pub(crate) const POOL_PLACEMENT_ATTRIBUTES: [&str; 7] = [
     "name",
     "parent",
@@ -22,7 +23,8 @@ pub(crate) const POOL_PLACEMENT_ATTRIBUTES: [&str; 7] = [
     "dhcp_ranges",
 ];
 
-/// One request that reshapes an object. Repeating it changes nothing.
+/// One request that renames, moves, resizes, grows or hands over an object in place. Repeating the request changes
+/// nothing.
 #[derive(Debug, Clone)]
 pub(crate) enum ReshapeStep {
     Rename(PoolRename),
@@ -137,7 +139,8 @@ pub(crate) fn drops_added_addresses(
         && ranges.any(|range| !range.without(listed()).is_empty())
 }
 
-/// The move to another parent of the same tenant, or to another space.
+/// The request that moves a pool to another parent of the same tenant, or to another space. `None` if the planned state
+/// needs no such move.
 pub(crate) fn pool_move_request(prior: &Value, planned: &Value) -> Option<PoolMove> {
     let tenant = prior["tenant"].as_str()?;
     let (before, after) = (
@@ -161,7 +164,7 @@ pub(crate) fn pool_move_request(prior: &Value, planned: &Value) -> Option<PoolMo
     })
 }
 
-/// The resize of a pool, unless its blocks stay or an edit can change them.
+/// The request that resizes a pool. `None` if the pool's blocks stay the same, or if an edit can change them.
 pub(crate) fn pool_resize_request(prior: &Value, planned: &Value) -> Option<PoolResize> {
     let held = parse_sorted_blocks(&prior["allocated_cidrs"]);
     let Some(wanted) = planned_pool_cidrs(prior, planned) else {
@@ -172,7 +175,8 @@ pub(crate) fn pool_resize_request(prior: &Value, planned: &Value) -> Option<Pool
             ..PoolResize::default()
         });
     };
-    // An edit adds and removes whole CIDRs of a root pool, in any state version.
+    // A root pool needs a resize only if a CIDR changes its size. An edit can add and remove its whole CIDRs, in any
+    // state version.
     let changes_size = |new: &Prefix| held.iter().any(|old| old != new && old.overlaps(*new));
     let is_resize = if planned["parent"].is_null() {
         wanted.iter().any(changes_size)
@@ -185,7 +189,8 @@ pub(crate) fn pool_resize_request(prior: &Value, planned: &Value) -> Option<Pool
     })
 }
 
-/// The blocks that a pool is to have, if its configuration lists them.
+/// The blocks that a pool is planned to have, from `cidrs` or a changed `cidr`. `None` if the plan has no such known
+/// blocks.
 pub(crate) fn planned_pool_cidrs(prior: &Value, planned: &Value) -> Option<Vec<Prefix>> {
     if !planned["cidrs"].is_null() {
         return is_fully_known(&planned["cidrs"]).then(|| parse_sorted_blocks(&planned["cidrs"]));
@@ -208,7 +213,7 @@ fn resource_prefix_length(resource: &Value) -> Option<u8> {
     u8::try_from(resource["prefix_length"].as_u64()?).ok()
 }
 
-/// A list of CIDRs, sorted.
+/// Parses a list of CIDRs, and sorts them.
 pub(crate) fn parse_sorted_blocks(list: &Value) -> Vec<Prefix> {
     let mut blocks: Vec<Prefix> = list_items(list).filter_map(parse_cidr_or_address).collect();
     blocks.sort();

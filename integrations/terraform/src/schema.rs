@@ -27,19 +27,20 @@ pub(crate) enum AttributeType {
 /// Who sets an attribute, and what a change of it means.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AttributeRole {
-    /// It can be edited in place.
+    /// The attribute can be edited in place.
     Setting,
-    /// It can be edited in place. If it is not configured, it keeps the value that an operator has set.
+    /// The attribute can be edited in place. If it is not configured, it keeps the value that an operator has set.
     KeptSetting,
-    /// It places the object. If it is not configured, it shows what ipamd has chosen.
+    /// The attribute identifies or places the object, as `pool` and `cidr` do for a claim. If it is not configured, it
+    /// shows what ipamd has chosen.
     Resolved,
-    /// It places the object, and is null if it is not configured.
+    /// The attribute identifies or places the object, as a pool's `parent` does. It is null if it is not configured.
     Placement,
-    /// It guided the choice of a block. A refresh leaves it as configured.
+    /// The attribute guided the choice of a block, as `pool_selector` does. A refresh leaves it as configured.
     AllocationHint,
-    /// ipamd does not store it.
+    /// Only the provider uses the attribute, and ipamd does not store it.
     ProviderOnly,
-    /// It cannot be configured.
+    /// The attribute is read-only, and cannot be configured.
     Output,
 }
 
@@ -47,7 +48,7 @@ pub(crate) enum AttributeRole {
 #[derive(Debug, Clone)]
 pub(crate) struct Attribute {
     pub(crate) name: String,
-    /// The API's field that holds it.
+    /// The name of the API field that holds the attribute's value.
     pub(crate) field: String,
     pub(crate) kind: AttributeType,
     pub(crate) description: String,
@@ -78,7 +79,7 @@ impl Attribute {
         }
     }
 
-    /// The attribute for a field of the API's schema of that name.
+    /// Creates the attribute for the field `field` of the `OpenAPI` schema named `schema`.
     pub(crate) fn of_field(schema: &str, field: &str, role: AttributeRole) -> Self {
         Self::of_property(&OPENAPI_SCHEMAS[schema], field, role)
     }
@@ -88,7 +89,8 @@ impl Attribute {
         assert!(property.is_object(), "the API has the field {field}");
         let mut forms = [property].into_iter().chain(list_items(&property["oneOf"]));
         let description = forms.find_map(|form| form["description"].as_str());
-        // What is immutable in a PATCH may still be changed by another operation.
+        // Drop "Immutable." from the description: it applies to PATCH, and the provider may still change the field with
+        // another operation.
         let description = description
             .unwrap_or_default()
             .replace(" Immutable.", "")
@@ -106,7 +108,7 @@ impl Attribute {
         }
     }
 
-    /// Whether the provider may give it a value that is not configured.
+    /// Whether the provider may give the attribute a value when the configuration has none.
     pub(crate) fn is_computed(&self) -> bool {
         !self.required
             && (matches!(
@@ -117,7 +119,8 @@ impl Attribute {
 }
 
 impl AttributeType {
-    /// The type for a JSON schema. Of a field with a short and a long form, it is that of the short one.
+    /// The attribute type for a JSON schema. If a field has a short and a long form, such as a string and an object,
+    /// the type is that of the short form.
     pub(crate) fn from_json_schema(schema: &Value, role: AttributeRole) -> Self {
         if let Some(reference) = schema["$ref"].as_str() {
             return Self::from_json_schema(
@@ -128,7 +131,7 @@ impl AttributeType {
         if let Some(form) = list_items(&schema["oneOf"]).find(|form| form["type"] != "null") {
             return Self::from_json_schema(form, role);
         }
-        // An optional field has `[TYPE, "null"]`.
+        // Take the first type of a list, since an optional field has `[TYPE, "null"]`.
         match schema["type"].get(0).unwrap_or(&schema["type"]).as_str() {
             Some("string") => Self::String,
             Some("integer" | "number") => Self::Number,
@@ -178,7 +181,8 @@ impl AttributeType {
     }
 }
 
-/// `prefixLength` as `prefix_length`, and `allocatedCIDRs` as `allocated_cidrs`.
+/// Converts an API field's name to an attribute's: `prefixLength` to `prefix_length`, and `allocatedCIDRs` to
+/// `allocated_cidrs`.
 pub(crate) fn snake_case(field: &str) -> String {
     let mut name = String::new();
     let mut previous = '_';

@@ -16,22 +16,24 @@ use crate::value::{is_fully_known, list_items};
 
 const TIMEOUT_DEFAULT_SECONDS: u64 = 30;
 const TIMEOUT_MAX_SECONDS: u64 = 3_600;
-/// The timeout once the cluster was unreachable. Terraform still tries every resource, which would otherwise take hours.
+/// The timeout of a request after the previous request found the cluster unreachable. Terraform still tries every
+/// resource, which would take hours with the normal timeout.
 const TIMEOUT_AFTER_OUTAGE: Duration = Duration::from_secs(1);
-/// Leaves room for the rest of a marker in an annotation.
+/// The maximum length of a workspace name. The limit leaves room for the rest of a marker, `WORKSPACE/RANDOM`, in an
+/// annotation.
 const WORKSPACE_BYTES_MAX: usize = 200;
 
 /// A configured provider. It has no `Debug`, so that nothing can print the token.
 pub(crate) struct ProviderSession {
-    /// Absent while the configuration depends on values that are known only after apply.
+    /// The ipamd client. `None` while the provider's configuration depends on values that are known only after apply.
     client: Option<Client>,
     unreachable: AtomicBool,
     has_limited_role: OnceCell<bool>,
     /// The default tenant: a string, null or unknown.
     pub(crate) tenant: Value,
-    /// Whether it comes from the environment.
+    /// Whether the provider block sets no tenant, so that the default tenant, if any, comes from `IPAMCTL_TENANT`.
     pub(crate) is_tenant_implicit: bool,
-    /// A string, null or unknown.
+    /// The provider's `workspace`, which names this Terraform state: a string, null or unknown.
     pub(crate) workspace: Value,
     pub(crate) adopt_existing: bool,
 }
@@ -146,7 +148,8 @@ impl ProviderSession {
         self.client.is_some()
     }
 
-    /// Whether the caller is a user or an operator of only some pools. A plan of new resources also works without a cluster.
+    /// Whether the caller has an access role, other than `node`, that is limited to some pools. Returns false if the
+    /// cluster cannot be asked, so that a plan of new resources also works without a cluster.
     pub(crate) async fn has_limited_role(&self) -> bool {
         let asked = async || {
             let Ok(client) = self.client() else {
@@ -172,7 +175,8 @@ impl ProviderSession {
         }
     }
 
-    /// Notes whether a request reached the cluster.
+    /// Records whether a request reached the cluster, and passes its result on. After an unreachable cluster, the next
+    /// request gets a short timeout.
     pub(crate) fn record_reachability<T>(
         &self,
         result: Result<T, client::Error>,
@@ -182,7 +186,7 @@ impl ProviderSession {
         Ok(result?)
     }
 
-    /// The tenant of a block: its own, or else the provider's.
+    /// The tenant of a resource or data source: the one in its configuration, or else the provider's.
     pub(crate) fn tenant_of(&self, config: &Value) -> Result<Value, Diagnostic> {
         let tenant = [&config["tenant"], &self.tenant]
             .into_iter()
@@ -234,7 +238,7 @@ fn build_client(config: &Value) -> Result<Client, Diagnostic> {
         deadline: Duration::from_secs(
             seconds.ok_or_else(|| invalid_attribute_error("timeout_seconds", allowed))?,
         ),
-        // A stale node could report an existing claim as missing.
+        // Use linearizable reads, because a stale node could report an existing claim as missing.
         consistency: Consistency::Linearizable,
         ..Options::new(endpoints)
     };
@@ -302,7 +306,8 @@ fn load_token(config: &Value) -> Result<Option<String>, Diagnostic> {
     Ok(Some(token.to_owned()))
 }
 
-/// A value that is given directly or in a file, and the attribute that gave it.
+/// Reads a value from the attribute `inline`, or from the file that the attribute `file` or the environment variable
+/// `default` names. Returns the name of the attribute, for errors, with the bytes.
 fn read_inline_or_file(
     config: &Value,
     inline: &'static str,
@@ -337,7 +342,7 @@ fn read_configured_file(attribute: &str, path: &Path) -> Result<Vec<u8>, Diagnos
     })
 }
 
-/// An empty variable counts as unset.
+/// Reads an environment variable. An empty variable counts as unset.
 fn environment_variable(name: &str) -> Option<String> {
     let value = env::var_os(name).filter(|value| !value.is_empty())?;
     Some(value.to_string_lossy().into_owned())

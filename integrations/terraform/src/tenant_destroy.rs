@@ -1,4 +1,5 @@
-//! Warns in the plan if a tenant's destroy may fail, which it does only after Terraform has released the tenant's claims.
+//! Warns in the plan if a tenant's destroy may fail. The failure would come only after Terraform has released the
+//! tenant's claims.
 
 use serde_json::Value;
 
@@ -9,8 +10,8 @@ use crate::marker::ObjectOwnership;
 use crate::remote::RemoteObject;
 use crate::session::ProviderSession;
 
-/// Names the tenant's pools and claims that this workspace did not create. They cannot fail the plan, because the state may have
-/// imported them.
+/// Warns of the tenant's pools and claims that this workspace did not create. This is not an error, because the state
+/// may have imported them.
 pub(crate) async fn check_tenant_destroy(
     session: &ProviderSession,
     prior: &Value,

@@ -62,7 +62,7 @@ fn msgpack_to_json(value: rmpv::Value) -> Value {
             };
             Value::Object(entries.into_iter().filter_map(entry).collect())
         }
-        // Every extension type is an unknown value, with or without refinements.
+        // Terraform encodes an unknown value as an extension type. Any refinements of that value are ignored.
         Wire::Ext(..) => unknown_value(),
     }
 }
@@ -81,7 +81,7 @@ fn json_to_msgpack(value: &Value) -> rmpv::Value {
         Value::Bool(flag) => (*flag).into(),
         Value::Number(number) => match number.as_u64() {
             Some(whole) => whole.into(),
-            // The protocol accepts any number as a decimal string.
+            // Send any other number as a decimal string, which Terraform's protocol accepts for all numbers.
             None => number.to_string().into(),
         },
         Value::String(text) => text.as_str().into(),

@@ -12,7 +12,7 @@ use crate::schema::{Attribute, AttributeRole, AttributeType};
 use crate::session::invalid_attribute_error;
 use crate::value::{JsonObject, is_unknown, unknown_value};
 
-/// The attributes that can have the key `vlan`, in order of precedence.
+/// The map attributes in which the key `vlan` can give a pool its VLAN ID, in order of precedence.
 const MAP_ATTRIBUTES: [&str; 2] = ["parameters", "labels"];
 
 pub(crate) fn request_attribute() -> Attribute {
@@ -54,13 +54,13 @@ pub(crate) fn requested(resource: &Value) -> Option<VlanRequest> {
     parse_attribute(resource).ok()?
 }
 
-/// Gives the VLAN fields of a request the API's form.
+/// Converts the VLAN fields of a request to the API's form: drops an empty `vlan` or `vlanDomain`, and parses `vlan`.
 pub(crate) fn convert_request(request: &mut JsonObject, resource: &Value) {
     request.retain(|field, value| !matches!(&**field, "vlan" | "vlanDomain") || value != "");
     request.extend(requested(resource).map(|vlan| ("vlan".to_owned(), json!(vlan))));
 }
 
-/// Keeps the state's request in a refreshed pool (1).
+/// Keeps the state's `vlan` request, such as `next`, in a refreshed pool that still has the same VLAN ID (invariant 1).
 pub(crate) fn keep_fulfilled_request(current: &mut Value, state: &Value) {
     if requested(state).is_some()
         && current["vlan"].is_string()
@@ -70,7 +70,7 @@ pub(crate) fn keep_fulfilled_request(current: &mut Value, state: &Value) {
     }
 }
 
-/// Removes the copy of the field from a pool's labels, unless the state has that label (2).
+/// Removes the label that ipamd has copied from a pool's `vlan` field, unless the state has that label (invariant 2).
 pub(crate) fn hide_copied_label(pool: &mut Value, state: &Value) {
     if pool["vlan"].is_number()
         && state["labels"][KEY].is_null()
@@ -120,7 +120,7 @@ pub(crate) fn plan_update(prior: &Value, config: &Value, planned: &mut Value) {
     }
 }
 
-/// Whether a pool's ID is independent of its parent.
+/// Whether a pool sets its own VLAN ID, in `vlan`, a label or a parameter, instead of inheriting its parent's.
 pub(crate) fn has_own_id(resource: &Value) -> bool {
     let mut texts = MAP_ATTRIBUTES
         .into_iter()
@@ -128,7 +128,8 @@ pub(crate) fn has_own_id(resource: &Value) -> bool {
     requested(resource).is_some() || texts.any(|text| id_in_text(text).is_some())
 }
 
-/// Keeps a patch from removing the field together with its label, or the reverse, if `after` has the other one (3).
+/// Keeps a patch from removing the `vlan` field together with the label `vlan`, or the reverse, if `after` still has
+/// the other one (invariant 3).
 pub(crate) fn separate_field_and_label(patch: &mut JsonObject, after: &Value) {
     if patch.get("vlan").is_some_and(Value::is_null) {
         for name in MAP_ATTRIBUTES {
@@ -143,7 +144,8 @@ pub(crate) fn separate_field_and_label(patch: &mut JsonObject, after: &Value) {
     }
 }
 
-/// Replaces `next` with the pool's own ID. One that is only in a label or parameter thereby moves to the field.
+/// Replaces `vlan: next` in a patch with the VLAN ID that the pool already has, unless that ID is inherited. An ID that
+/// is only in a label or parameter thereby moves to the `vlan` field.
 pub(crate) fn resolve_next(patch: &mut JsonObject, pool: &Value) {
     let status = &pool["status"];
     if let Some(vlan) = patch.get_mut("vlan").filter(|vlan| *vlan == "next")
@@ -154,7 +156,8 @@ pub(crate) fn resolve_next(patch: &mut JsonObject, pool: &Value) {
     }
 }
 
-/// Parses `vlan`. `same-as` also accepts a pool's `id`. Its tenant is checked once the resource's is known.
+/// Parses a resource's `vlan`. `same-as:` accepts a pool's name or its `id`, `TENANT/NAME`. That tenant must be the
+/// resource's, which is checked once the resource's tenant is known.
 pub(crate) fn parse_attribute(resource: &Value) -> Result<Option<VlanRequest>, Diagnostic> {
     let Some(text) = resource["vlan"].as_str().filter(|text| !text.is_empty()) else {
         return Ok(None);

@@ -63,7 +63,8 @@ pub(super) async fn route_grpc_request(
         "ReadDataSource" => {
             serve_unary_call(request, |call| read_data_source(provider, call)).await
         }
-        // A stop cancels nothing: an abandoned create could leak its block, and every call has a deadline.
+        // The following calls do nothing. In particular, `StopProvider` cancels no call: an abandoned create could leak
+        // its block, and every call has a deadline.
         "ValidateProviderConfig"
         | "ValidateDataResourceConfig"
         | "StopProvider"
@@ -122,7 +123,8 @@ fn upgrade_resource_state(
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     let mut state =
         AttributeType::Object(kind.attributes().to_vec()).conform_value_to_type(&stored);
-    // A plan without a refresh would otherwise show each new attribute as a change.
+    // Give the attributes that the stored state lacks their defaults. A plan without a refresh would otherwise show
+    // each new attribute as a change.
     for new in kind
         .attributes()
         .iter()

@@ -18,7 +18,8 @@ pub(super) fn encode_schema(attributes: &[Attribute]) -> Schema {
 }
 
 fn encode_attribute(attribute: &Attribute) -> messages::Attribute {
-    // Only a nested type lets a configuration omit attributes of an object.
+    // Encode a configurable object as a nested type, because only a nested type lets a configuration omit some of the
+    // object's attributes.
     let nested_type =
         encode_nested_type(&attribute.kind).filter(|_| attribute.role != AttributeRole::Output);
     messages::Attribute {
@@ -82,7 +83,8 @@ pub(super) fn encode_attribute_path(attribute: &str) -> AttributePath {
     }
 }
 
-/// The warnings and errors of a call for a block with this configuration.
+/// Encodes the warnings and errors of a call. `config`, the configuration of the Terraform block, decides at which
+/// attribute an error is shown.
 pub(super) fn encode_diagnostics(
     warnings: Vec<Diagnostic>,
     result: Result<(), ProviderError>,

@@ -98,12 +98,13 @@ pub(super) struct SchemaResponse {
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct ServerCapabilities {
-    /// Terraform 1.3 and later then also let the provider plan a destroy.
+    /// Whether the provider asks to plan destroys too. Terraform 1.3 and later honor this flag.
     #[prost(bool, tag = "1")]
     pub(super) plan_destroy: bool,
 }
 
-/// A request to validate a resource, to read a data source, or to configure the provider, which has no type name.
+/// A request to validate a resource, to read a data source, or to configure the provider. The request that configures
+/// the provider has no type name.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct ConfigRequest {
     #[prost(string, tag = "1")]
@@ -132,7 +133,7 @@ pub(super) struct RawState {
     pub(super) json: Vec<u8>,
 }
 
-/// The response to an upgrade, and to a read of a resource or a data source.
+/// The response to a state upgrade, and to a read of a resource or a data source.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct StateResponse {
     #[prost(message, optional, tag = "1")]

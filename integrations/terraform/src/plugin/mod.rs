@@ -1,7 +1,8 @@
 //! The plugin process: the handshake on stdout, then gRPC on a Unix socket.
 //!
-//! Terraform's client certificate has a P-521 key, which `ring` cannot verify. Instead, only the user who started the provider can
-//! reach the socket, because its directory has mode 0700.
+//! Terraform's client certificate has a P-521 key, which `ring` cannot verify. The provider therefore does not check
+//! that certificate. Instead, only the user who started the provider can reach the socket, because its directory has
+//! mode 0700.
 
 mod calls;
 mod encode;
@@ -34,7 +35,8 @@ use crate::provider::Provider;
 
 /// Terraform sets `TF_PLUGIN_MAGIC_COOKIE` to this constant when it starts a plugin.
 const MAGIC_COOKIE: &str = "d602bf8f470bc67ca7faa0386276bbdd4330efaf76d1a219cb4d6991ca9872b2";
-/// A socket's path is limited to about 100 bytes.
+/// The longest path of the directory below which the socket is created. A Unix socket's whole path is limited to about
+/// 100 bytes.
 const SOCKET_DIRECTORY_BYTES_MAX: usize = 70;
 
 #[derive(Default)]
@@ -50,7 +52,8 @@ pub(crate) async fn serve_plugin() -> anyhow::Result<()> {
         "this is version {} of a plugin that OpenTofu or Terraform starts; docs/guides/terraform.md shows how to install it",
         env!("CARGO_PKG_VERSION")
     );
-    // Ctrl-C reaches the whole process group. Terraform then waits for the calls in progress, so that it can record their results.
+    // Ignore SIGINT. Ctrl-C reaches the whole process group, and Terraform then waits for the calls in progress, so
+    // that it can record their results.
     let _interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let parent = parent_id();
@@ -64,7 +67,7 @@ pub(crate) async fn serve_plugin() -> anyhow::Result<()> {
         .context("cannot create a directory for the socket")?;
     let socket = directory.path().join("plugin");
     let listener = UnixListener::bind(&socket).context("cannot listen on the socket")?;
-    // Terraform sends no certificate if TF_DISABLE_PLUGIN_TLS is set.
+    // Use TLS only if Terraform has sent a certificate. It sends none if TF_DISABLE_PLUGIN_TLS is set.
     let wants_tls = env::var_os("PLUGIN_CLIENT_CERT").is_some();
     let (acceptor, certificate) = wants_tls
         .then(self_signed_tls_acceptor)
@@ -95,7 +98,7 @@ pub(crate) async fn serve_plugin() -> anyhow::Result<()> {
     }
 }
 
-/// A new self-signed certificate, and its encoding for the handshake.
+/// Returns a TLS acceptor with a new self-signed certificate, and that certificate in Base64 for the plugin handshake.
 #[expect(
     deprecated,
     reason = "a local socket needs no post-quantum key exchange"

@@ -31,15 +31,15 @@ pub struct StoreStats {
     pub log_last: Option<LogId>,
     /// The last purged entry.
     pub log_purged: Option<LogId>,
-    /// The last committed entry that was noted in the log.
+    /// The last entry that the log has recorded as committed.
     pub log_committed: Option<LogId>,
     /// How many entries the log has.
     pub log_entries: u64,
-    /// Their bytes.
+    /// The total size of the log's entries in bytes.
     pub log_bytes: u64,
     /// The last entry in the newest snapshot.
     pub snapshot_last: Option<LogId>,
-    /// The size of its file; 0 if there is none.
+    /// The size of the newest snapshot's file in bytes; 0 if there is no snapshot.
     pub snapshot_bytes: u64,
     /// The last entry in the last checkpoint.
     pub checkpoint_last: Option<LogId>,
@@ -81,8 +81,8 @@ impl StoreControl {
         checkpoints.into_iter().chain(snapshot).chain(log)
     }
 
-    /// Whether it is time for `raft.trigger().snapshot()`: the log since the last snapshot is larger
-    /// than 64 MiB and than the snapshot itself.
+    /// Whether `raft.trigger().snapshot()` is due: true when the log since the last snapshot is larger than both that
+    /// snapshot and `log_kept` (64 MiB by default).
     pub fn snapshot_due(&self) -> bool {
         let current = self.snapshots.current();
         let size = current.as_ref().map_or(0, |current| current.size);
@@ -90,8 +90,9 @@ impl StoreControl {
         self.log.bytes_after(last) > size.max(self.options.log_kept)
     }
 
-    /// The entry up to which `raft.trigger().purge_log()` may purge, if that is worthwhile: 64 MiB before the last
-    /// entry that is in both a snapshot and a checkpoint.
+    /// The entry up to which `raft.trigger().purge_log()` should purge: `log_kept` bytes (64 MiB by default) before the
+    /// last entry that is in both a snapshot and a checkpoint. Returns `None` if the purge would free too little to be
+    /// worthwhile.
     pub fn purge_due(&self) -> Option<LogId> {
         let current = self.snapshots.current();
         let snapshot = current.filter(|current| !current.damaged)?;
@@ -117,22 +118,22 @@ impl StoreControl {
         after.saturating_sub(self.log.bytes_after(Some(committed)))
     }
 
-    /// Whether missing purges have let the log grow to four times its intended maximum.
+    /// Whether the log has grown to more than four times its intended maximum size, because it has not been purged.
     pub fn log_too_long(&self) -> bool {
         let snapshot = self.snapshots.current().map_or(0, |current| current.size);
         let ordinary = self.options.log_kept.max(snapshot).saturating_mul(2);
         self.log.bytes_after(None) > ordinary.saturating_mul(4)
     }
 
-    /// Takes a checkpoint now and waits until it is durable, so that the next start has little to
-    /// replay. False when the store has failed meanwhile.
+    /// Takes a checkpoint now and waits until it is durable, so that the next start has little to replay. Returns false
+    /// if the store has failed meanwhile.
     pub async fn checkpoint(&self) -> bool {
         let (done, durable) = oneshot::channel();
         self.background.send(BackgroundRequest::Checkpoint { done });
         durable.await.is_ok()
     }
 
-    /// Creates a file for an incoming snapshot. It is removed with its last handle, unless
+    /// Creates a file for an incoming snapshot. The file is removed when its last handle is dropped, unless
     /// [`StoreControl::snapshot_receive`] accepts it.
     ///
     /// # Errors
@@ -141,8 +142,9 @@ impl StoreControl {
         self.snapshots.create_temp_file()
     }
 
-    /// Verifies and syncs a fully received snapshot, and returns the file to pass to openraft. This must come first,
-    /// because openraft purges the log at once and treats a corrupt snapshot as a local failure.
+    /// Verifies and syncs a fully received snapshot, and returns the file to pass to openraft. Call this before
+    /// openraft sees the snapshot, because openraft purges the log at once and treats a corrupt snapshot as a local
+    /// failure.
     ///
     /// # Errors
     /// The snapshot is corrupt, differs from its announced metadata, or cannot be synced. The node is unchanged.
@@ -157,7 +159,8 @@ impl StoreControl {
         received.await.unwrap_or(Err(SnapshotError::Stopped))
     }
 
-    /// Verifies the newest snapshot after another node rejected it. If it is corrupt, waits until a new one is built.
+    /// Verifies the newest snapshot after another node rejected it. If the snapshot is corrupt, builds a new snapshot
+    /// and waits for it.
     pub async fn snapshot_recheck(&self) {
         let (done, is_valid) = oneshot::channel();
         self.background
@@ -167,11 +170,13 @@ impl StoreControl {
         }
         let (done, built) = oneshot::channel();
         self.background.send(BackgroundRequest::Snapshot { done });
-        // The failure was logged. The next send is rejected too, and triggers another check.
+        // Ignore a failed build, which is already logged. The peer will reject the corrupt snapshot again, and that
+        // triggers another check.
         drop(built.await);
     }
 
-    /// Whether the records in memory still match the digest. Reads each record once.
+    /// Whether the state's records in memory still match the state's digest. Reads each record once. Returns true if
+    /// the store has stopped.
     pub async fn verify_records(&self) -> bool {
         let (done, is_valid) = oneshot::channel();
         self.background

@@ -14,8 +14,8 @@ pub(crate) fn format_error_chain(error: &dyn std::error::Error) -> String {
     text
 }
 
-/// Whether the error comes from the host rather than from corruption. Without disk space, file descriptors or
-/// permissions, a healthy store fails like a corrupt one.
+/// Whether the error comes from the host, such as a lack of disk space, file descriptors or permissions, rather than
+/// from corruption. Such an error makes a healthy store fail too, so it must not be taken for corruption.
 pub(crate) fn is_environment_error(error: &io::Error) -> bool {
     use rustix::io::Errno;
     let known = [

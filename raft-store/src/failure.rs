@@ -18,41 +18,41 @@ pub enum StoreFailure {
     /// The log could not be written or synced.
     #[error("the log could not be written: {reason}")]
     Log {
-        /// The operating system's error.
+        /// The message of the I/O or encoding error.
         reason: String,
     },
     /// A sync of the log hangs.
     #[error("a sync of the log has been hanging for {}", format_seconds(*waited))]
     SyncHangs {
-        /// For how long.
+        /// How long the sync had been running.
         waited: Duration,
     },
     /// An entry of the log could not be applied.
     #[error("entry {index} could not be applied: {reason}")]
     Apply {
-        /// Its index.
+        /// The index of the log entry.
         index: u64,
-        /// Why.
+        /// The message of the error from decoding the entry.
         reason: String,
     },
     /// The checkpoint store could not be written.
     #[error("the applied store could not be written: {reason}")]
     Checkpoint {
-        /// The operating system's error.
+        /// The message of the checkpoint store's error.
         reason: String,
     },
     /// A snapshot could not be written or installed.
     #[error("a snapshot could not be written or installed: {reason}")]
     Snapshot {
-        /// The operating system's error.
+        /// The message of the snapshot error, with its causes.
         reason: String,
     },
     /// A part of the store panicked.
     #[error("the {core} thread stopped on a bug: {reason}")]
     Bug {
-        /// The part.
+        /// The name of the worker that panicked.
         core: &'static str,
-        /// The message of the assertion.
+        /// The panic's message.
         reason: String,
     },
 }
@@ -66,12 +66,12 @@ fn format_seconds(duration: Duration) -> String {
 pub(crate) struct StoreFailureChannel(Arc<watch::Sender<Option<StoreFailure>>>);
 
 impl StoreFailureChannel {
-    /// Nothing has failed yet.
+    /// Creates a channel on which no failure has been published.
     pub(crate) fn new() -> Self {
         Self(Arc::new(watch::Sender::new(None)))
     }
 
-    /// Publishes a failure, unless there already is one.
+    /// Logs a failure, and publishes it unless an earlier failure was published.
     pub(crate) fn publish(&self, failure: StoreFailure) {
         tracing::error!(%failure, "storage failed; this node must stop");
         self.0.send_if_modified(|first| {
@@ -83,7 +83,8 @@ impl StoreFailureChannel {
         });
     }
 
-    /// Does some work of the named core. If it panics, publishes that as a failure and returns `None`.
+    /// Runs `work` on behalf of the worker named `core`. If `work` panics, publishes the panic as a storage failure and
+    /// returns `None`.
     pub(crate) fn catch_panic<T>(&self, core: &'static str, work: impl FnOnce() -> T) -> Option<T> {
         let panic = match catch_unwind(AssertUnwindSafe(work)) {
             Ok(result) => return Some(result),
@@ -109,7 +110,8 @@ impl StoreFailureChannel {
     }
 }
 
-/// A core whose panic is published as a failure instead of leaving the others waiting.
+/// Wraps a background worker, and publishes its panic as a storage failure, so that the rest of the store does not wait
+/// for it forever.
 pub(crate) struct PanicReportingCore<C> {
     name: &'static str,
     failures: StoreFailureChannel,
@@ -128,7 +130,8 @@ impl<C: Core> PanicReportingCore<C> {
 
 impl<C: Core> Core for PanicReportingCore<C> {
     fn step(&mut self) -> Next {
-        // After a panic the core is never stepped again, so that its state does not matter.
+        // Stop after a panic. The worker is never stepped again, so it does not matter if the panic left it
+        // inconsistent.
         let next = self.failures.catch_panic(self.name, || self.core.step());
         next.unwrap_or(Next::Stop)
     }

@@ -22,10 +22,10 @@ use thiserror::Error;
 use crate::env::{DirectoryLock, Env, Fs, write_durably};
 
 pub(crate) const IDENTITY_FILE_NAME: &str = "identity";
-/// A backup that is staged for a new cluster.
+/// The name of the file in which a restore stages a backup until the new cluster forms.
 pub(crate) const STAGED_BACKUP_FILE_NAME: &str = "restored";
 const LOCK_FILE_NAME: &str = "LOCK";
-/// The directory format for state version 1. Each later version adds one.
+/// The data directory's format number for state version 1. Each later state version adds one to the number.
 const OLDEST_DIRECTORY_FORMAT: u32 = 2;
 /// The newest format that this binary knows.
 const NEWEST_DIRECTORY_FORMAT: u32 = directory_format_for_version(allocator::rules::NEWEST);
@@ -34,90 +34,91 @@ const NEWEST_DIRECTORY_FORMAT: u32 = directory_format_for_version(allocator::rul
 const fn directory_format_for_version(version: u32) -> u32 {
     OLDEST_DIRECTORY_FORMAT + version - allocator::rules::FIRST
 }
-/// A directory of the file system itself, which a freshly mounted disk has.
+/// The name of a directory that the file system itself creates on a new disk. A data directory that contains it still
+/// counts as empty.
 const LOST_FOUND_DIR_NAME: &str = "lost+found";
 
 /// The identity of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
-    /// The node.
+    /// The id of the node that owns the directory.
     pub node: u64,
     /// The directory's random instance id.
     pub instance: u128,
-    /// The cluster, once this node has formed or joined one.
+    /// The id of the node's cluster; `None` until the node has formed or joined a cluster.
     pub cluster: Option<u128>,
     /// Whether this node generated the cluster id, in order to bootstrap the cluster.
     pub is_generated: bool,
-    /// The layout of the directory.
+    /// The directory's format number, which increases with the state version.
     pub format: u32,
 }
 
-/// Why a directory cannot be used.
+/// Why a data directory cannot be used.
 #[derive(Debug, Error)]
 pub enum IdentityError {
-    /// It cannot be created, read or written.
+    /// The data directory cannot be created, read or written.
     #[error("the data directory {} cannot be used: {action} failed; check that it exists, is not full and is writable by this user", dir.display())]
     Unusable {
-        /// The directory.
+        /// The path of the data directory.
         dir: PathBuf,
-        /// What was tried.
+        /// The operation that failed, such as "locking it".
         action: &'static str,
         /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// Another process has locked it.
+    /// Another process has locked the data directory.
     #[error("the data directory {} is in use by another process; stop that one, or give this node a directory of its own", dir.display())]
     InUse {
-        /// The directory.
+        /// The path of the data directory.
         dir: PathBuf,
     },
-    /// It belongs to another node.
+    /// The data directory belongs to another node.
     #[error("the data directory {} belongs to node {found}, but this is node {asked}; start it with --node-id {found}, or give this node a directory of its own", dir.display())]
     OtherNode {
-        /// The directory.
+        /// The path of the data directory.
         dir: PathBuf,
-        /// Its node.
+        /// The id of the node that owns the directory.
         found: u64,
-        /// The node that was to use it.
+        /// The id of the node that tried to open the directory.
         asked: u64,
     },
-    /// This binary does not know its format.
+    /// This binary does not know the data directory's format.
     #[error("the data directory {} has format {found}, but this binary supports formats {OLDEST_DIRECTORY_FORMAT} to {NEWEST_DIRECTORY_FORMAT}; use the version of ipamd that wrote it", dir.display())]
     OtherFormat {
-        /// The directory.
+        /// The path of the data directory.
         dir: PathBuf,
-        /// Its format.
+        /// The format number in the directory's identity file.
         found: u32,
     },
-    /// It belongs to another cluster.
+    /// The data directory belongs to another cluster.
     #[error("the data directory {} belongs to cluster {found:032x}, not to {asked:032x}; give this node an empty directory to join that cluster", dir.display())]
     OtherCluster {
-        /// The directory.
+        /// The path of the data directory.
         dir: PathBuf,
-        /// Its cluster.
+        /// The id of the cluster that the directory belongs to.
         found: u128,
-        /// The cluster that it was to join.
+        /// The id of the cluster that the node tried to join.
         asked: u128,
     },
-    /// It contains files, but no identity.
+    /// The data directory contains files, but no identity file.
     #[error("the data directory {} has no identity but is not empty (it holds {example:?}); give this node an empty directory, or restore the file `identity`", dir.display())]
     NotEmpty {
-        /// The directory.
+        /// The path of the data directory.
         dir: PathBuf,
-        /// One of those files.
+        /// The name of one of the unexpected files in the directory.
         example: String,
     },
-    /// It has the data of a cluster.
+    /// A restore was refused because the data directory already belongs to a cluster.
     #[error("the data directory {} belongs to a cluster already; it may have later writes than the backup, so do not erase it: move it aside, add it as another --from, and restore into an empty directory", dir.display())]
     HasCluster {
-        /// The directory.
+        /// The path of the data directory.
         dir: PathBuf,
     },
-    /// The identity was changed or damaged.
+    /// The identity file was edited or damaged.
     #[error("the identity of the data directory {} is damaged; remove this member from the cluster, empty the directory, and add it again", dir.display())]
     Damaged {
-        /// The directory.
+        /// The path of the data directory.
         dir: PathBuf,
     },
 }
@@ -131,12 +132,13 @@ pub struct Directory {
     _lock: DirectoryLock,
 }
 
-/// A directory that was locked.
+/// A data directory that this process has just locked.
 #[derive(Debug)]
 pub(crate) enum LockedDirectory {
-    /// It already existed.
+    /// The directory already had an identity file.
     Existing(Directory),
-    /// It is new. Create its contents before calling [`Directory::write_initial_identity`].
+    /// The directory has no identity file yet. Create its contents before calling
+    /// [`Directory::write_initial_identity`].
     New(Directory),
 }
 
@@ -215,11 +217,11 @@ impl Directory {
         *self.identity.lock()
     }
 
-    /// The id with which this node may bootstrap a cluster: the one that it generated earlier, or else `drawn`, which
-    /// is then saved. `None` if it has joined a cluster.
+    /// Returns the cluster id with which this node may bootstrap a cluster: the id that it generated earlier, or else
+    /// the random value `drawn`, which is then saved. Returns `None` if the node has joined a cluster.
     ///
     /// # Errors
-    /// It cannot be written.
+    /// The identity file cannot be written.
     pub fn generate_cluster_id(&self, drawn: u128) -> Result<Option<u128>, IdentityError> {
         let mut identity = self.identity.lock();
         if identity.cluster.is_none() {
@@ -237,7 +239,7 @@ impl Directory {
     /// Records the cluster that this node joins.
     ///
     /// # Errors
-    /// It belongs to another cluster already, or cannot be written.
+    /// The directory already belongs to another cluster, or the identity file cannot be written.
     pub fn set_cluster(&self, cluster: u128) -> Result<(), IdentityError> {
         let mut identity = self.identity.lock();
         match identity.cluster {
@@ -262,7 +264,7 @@ impl Directory {
     /// Records the active state version, so that binaries that do not know it reject this directory.
     ///
     /// # Errors
-    /// It cannot be written.
+    /// The identity file cannot be written.
     pub fn record_version(&self, version: u32) -> Result<(), IdentityError> {
         let format = directory_format_for_version(version);
         let mut identity = self.identity.lock();
@@ -296,8 +298,8 @@ impl Directory {
     }
 }
 
-/// Syncs the directory entries of `dir` and of all its ancestors. Their creator may not have done so, and losing one
-/// would lose every acknowledged write.
+/// Syncs the directory entries of `dir` and of all its ancestors. Whoever created these directories may not have synced
+/// them, and a crash that lost one of them would lose every acknowledged write.
 fn sync_ancestors(fs: &dyn Fs, dir: &Path) -> io::Result<()> {
     for made in dir.ancestors() {
         let Some(parent) = made.parent() else { break };
@@ -313,7 +315,8 @@ fn sync_ancestors(fs: &dyn Fs, dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Whether a failure to sync an ancestor is harmless: this user cannot have changed it, or it has nothing to sync.
+/// Whether a failure to sync an ancestor directory is harmless: this user cannot have changed the directory, or its
+/// file system has nothing to sync.
 fn is_ignorable_sync_error(error: &io::Error) -> bool {
     [
         io::ErrorKind::PermissionDenied,
@@ -380,7 +383,7 @@ fn require_empty_dir(fs: &dyn Fs, dir: &Path) -> Result<(), IdentityError> {
 /// The marker file that exists while a directory is being created.
 pub(crate) const CREATING_MARKER_FILE: &str = "making";
 
-/// The suffix of a cluster id that this node generated.
+/// The text that follows the cluster id in the identity file if this node generated the id.
 const GENERATED_CLUSTER_ID_SUFFIX: &str = " drawn here";
 
 fn encode_identity(identity: Identity) -> String {
@@ -438,7 +441,7 @@ fn decode_identity(text: &str) -> Option<Result<Identity, u32>> {
         is_generated,
         format,
     };
-    // Accept only the canonical spelling of each number.
+    // Accept the text only if encoding the identity reproduces it, so that each number has a single valid spelling.
     (encode_identity(identity) == text).then_some(Ok(identity))
 }
 

@@ -3,14 +3,14 @@
 use std::fmt;
 use std::time::Duration;
 
-/// A timed use of the state's lock. Holding it delays all waiting claims.
+/// A use of the state's lock whose duration is measured. While the lock is held, all waiting claims are delayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockUse {
-    /// A reader holds it.
+    /// A reader held the state's lock.
     ReadHeld,
-    /// It is held to apply a slice of an entry.
+    /// The state's lock was held to apply a slice of a log entry's commands.
     ApplyHeld,
-    /// Applying waits for it.
+    /// The thread that applies log entries waited for the state's lock.
     ApplyWaited,
 }
 
@@ -19,16 +19,16 @@ pub trait StoreObserver: Send + Sync + fmt::Debug + 'static {
     /// A sync of the log completed, covering this many entries and bytes.
     fn log_synced(&self, took: Duration, entries: usize, bytes: u64);
 
-    /// A checkpoint is durable.
+    /// Called when a checkpoint has become durable, with its duration and the pages and bytes that it wrote.
     fn checkpoint_written(&self, took: Duration, pages: u64, bytes: u64);
 
-    /// A snapshot is durable.
+    /// Called when a snapshot file has become durable, with the time that it took and its size.
     fn snapshot_written(&self, took: Duration, bytes: u64);
 
-    /// The lock of the state was held or waited for.
+    /// Called with the time for which the state's lock was held or waited for.
     fn state_lock_timed(&self, _what: LockUse, _took: Duration) {}
 
-    /// Whether a checkpoint or snapshot is waiting for disk space.
+    /// Called with true when a checkpoint or snapshot is waiting for disk space, and with false when neither is.
     fn checkpoints_blocked(&self, _wait: bool) {}
 }
 

@@ -37,11 +37,11 @@ use crate::{SilentObserver, StoreObserver};
 pub struct StoreOptions {
     /// The data directory, which is created if necessary.
     pub dir: PathBuf,
-    /// The node.
+    /// The id of the node that opens the directory.
     pub node_id: u64,
-    /// The log.
+    /// The options of the write-ahead log.
     pub wal: WalOptions,
-    /// Checkpoints and snapshots.
+    /// The options for checkpoints and snapshots.
     pub background: BackgroundOptions,
     /// The checkpoint store; if `None`, sled in the data directory.
     pub applied: Option<Arc<dyn AppliedBackend>>,
@@ -66,18 +66,19 @@ impl StoreOptions {
 /// Why a data directory cannot be opened. Each message includes the remedy.
 #[derive(Debug, Error)]
 pub enum OpenError {
-    /// It is not this node's, or cannot be used.
+    /// The data directory belongs to another node, or cannot be used.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// sled panics if the wall clock is before 1970, and its healthy files would then be moved aside.
+    /// The host's wall clock is before 1970. Opening is refused, because sled would panic and its healthy files would
+    /// then be moved aside as corrupt.
     #[error("the host's clock is set before 1970; correct the clock, and start the node again")]
     ClockBefore1970,
     /// The log cannot be read.
     #[error("the log cannot be used; {}", replace_member_hint(*node))]
     Log {
-        /// The node.
+        /// This node's id, for the repair command in the message.
         node: u64,
-        /// Why.
+        /// Why the log cannot be read.
         #[source]
         source: WalError,
     },
@@ -89,31 +90,31 @@ pub enum OpenError {
         "the applied store cannot be opened; check that the disk of the data directory has free space and that this user may write to it"
     )]
     Applied(#[source] io::Error),
-    /// The state is ahead of the log.
+    /// A checkpoint or snapshot includes entries beyond the end of the log, so the log has lost its tail.
     #[error(
         "the {what} has entry {applied}, but the log ends with {}: the log has lost its end; {}",
         format_log_id(*last), replace_member_hint(*node)
     )]
     AheadOfLog {
-        /// The node.
+        /// This node's id, for the repair command in the message.
         node: u64,
-        /// What is ahead.
+        /// The source of the state that is ahead of the log: "applied store" or "snapshot".
         what: &'static str,
-        /// Its last entry.
+        /// The last entry in the checkpoint or snapshot.
         applied: LogId,
-        /// The log's.
+        /// The last entry in the log; `None` if the log is empty.
         last: Option<LogId>,
     },
     /// The state and the log have different entries at the same index.
     #[error("the {what} has entry {applied}, but the log has {found} in its place; {}", replace_member_hint(*node))]
     Conflict {
-        /// The node.
+        /// This node's id, for the repair command in the message.
         node: u64,
-        /// What contradicts the log.
+        /// The source of the state that contradicts the log: "applied store" or "snapshot".
         what: &'static str,
-        /// Its last entry.
+        /// The last entry in the checkpoint or snapshot.
         applied: LogId,
-        /// The log's entry of that index.
+        /// The entry that the log has at the index of `applied`.
         found: LogId,
     },
     /// No valid checkpoint or snapshot reaches the start of the log.
@@ -122,12 +123,12 @@ pub enum OpenError {
         replace_member_hint(*node)
     )]
     NoState {
-        /// The node.
+        /// This node's id, for the repair command in the message.
         node: u64,
         /// The last purged entry.
         purged: LogId,
     },
-    /// The system refused a thread.
+    /// The operating system refused to start a thread.
     #[error("a thread could not be started")]
     Thread(#[source] io::Error),
 }
@@ -168,12 +169,14 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
         Arc::new(sled.with_memory(background_options.checkpoint_memory_bytes))
     });
     let instance = directory.get().instance;
-    // The log is read first, so that the buffer for a whole segment and the state are not in memory together.
+    // Read the log before loading the state, so that the buffer for a whole segment and the state are not in memory
+    // together.
     let examined = wal::scan_log(&location, &wal_options).map_err(log_error)?;
     let snapshots = Arc::new(SnapshotDirectory::open(env, dir.join("snapshots"))?);
     let (store, chosen) =
         load_initial_state(node, instance, &examined, backend.as_ref(), &snapshots)?;
-    // A snapshot was received, and the node crashed before the log was reset.
+    // If the log lacks the state's last entry, the node received a snapshot and crashed before it reset the log. The
+    // log is then reset below, to begin after that entry.
     let begins_after = chosen.loaded.last.filter(|last| {
         examined.last_purged_id().map(|id| id.index) < Some(last.index)
             && examined.id_at(last.index) != Some(*last)
@@ -271,7 +274,8 @@ pub fn open(env: &Arc<dyn Env>, options: StoreOptions) -> Result<Store, OpenErro
     })
 }
 
-/// The staged backup, if any. If the log is not empty, the cluster has already been bootstrapped from it.
+/// Finds the backup that a restore has staged in `dir`, if any. If `has_log` is true, the cluster has already been
+/// bootstrapped from the backup, so this removes it and returns `None`.
 fn find_pending_restore(
     env: &Arc<dyn Env>,
     dir: &Path,
@@ -357,7 +361,8 @@ fn wal_location(env: &Arc<dyn Env>, dir: &Path, directory: &Directory) -> WalLoc
     }
 }
 
-/// Opens the checkpoint store. An unreadable one is moved aside and replaced by an empty one.
+/// Opens and loads the checkpoint store. A store that is unreadable, corrupt or from another data directory is moved
+/// aside and replaced by an empty store.
 fn load_or_reset_checkpoint(
     backend: &dyn AppliedBackend,
     instance: u128,
@@ -389,28 +394,30 @@ fn load_checkpoint(
     instance: u128,
     snapshot_index: Option<u64>,
 ) -> Result<(Box<dyn AppliedStore>, LoadedCheckpoint), CheckpointError> {
-    // No other check may fail between opening and confirming: a store that was opened but not confirmed counts as
-    // corrupt.
+    // Add no other check that can fail between `open` and `mark_verified`: at the next start, a store that was opened
+    // but not marked counts as corrupt.
     let mut store = backend.open().map_err(CheckpointError::Store)?;
     let loaded = checkpoint::read_checkpoint(store.as_mut(), instance, snapshot_index);
     let is_unjudged =
         matches!(&loaded, Err(CheckpointError::Store(error)) if is_environment_error(error));
     if loaded.is_ok() || is_unjudged {
-        // The store is not known to be corrupt.
+        // Mark the store as verified even after an error of the host, such as a lack of memory, because that error is
+        // no sign of corruption.
         store.mark_verified().map_err(CheckpointError::Store)?;
     }
     Ok((store, loaded?))
 }
 
-/// The state to start from.
+/// The state that the node starts from, and the checkpoint that was found.
 struct InitialState {
     loaded: LoadedState,
     checkpoint: LoadedCheckpoint,
     from_checkpoint: bool,
 }
 
-/// Opens the checkpoint store, and loads the state to start from, by invariants 1 and 2 of the module. Only one state is
-/// built, unless the newer snapshot turns out to be unusable.
+/// Opens the checkpoint store, and loads the state from the newer of checkpoint and snapshot, after checking both
+/// against the log (invariants 1 and 2 of the module). Only one state is built, unless the newer snapshot turns out to
+/// be unusable.
 fn load_initial_state(
     node: u64,
     instance: u128,
@@ -470,7 +477,8 @@ fn load_initial_state(
                 Err(error) => {
                     tracing::error!(error = %format_error_chain(&error), "the snapshot cannot be used and is moved aside");
                     snapshots.quarantine_current()?;
-                    // Start over without a snapshot. That builds the checkpoint's state, and judges it by the log alone.
+                    // Start over without the snapshot. The second pass builds the checkpoint's state, and checks it
+                    // against the log alone.
                     drop(store);
                     return load_initial_state(node, instance, log, backend, snapshots);
                 }

@@ -29,7 +29,7 @@ impl Runtime {
         SEEDED_RNG.set(Some(SimRng::new(seed)));
     }
 
-    /// Returns openraft's random numbers on this thread to the system's source.
+    /// Makes openraft take its random numbers on this thread from the operating system again.
     pub fn unseed_thread() {
         SEEDED_RNG.set(None);
     }

@@ -1,4 +1,4 @@
-//! Builds a state from the encoded pages of a checkpoint or snapshot, on all cores.
+//! Builds a state from the encoded pages of a checkpoint or snapshot, on all CPU cores.
 //!
 //! The calling thread reads the pages, and other threads decode and hash them. Whenever those threads are all busy, the
 //! calling thread decodes a batch itself, so few pages wait in memory. Afterwards the threads build the indexes side by
@@ -16,11 +16,12 @@ use parking_lot::Mutex;
 
 use crate::codec::{self, DecodeError, PageRecord};
 
-/// The size of the pages that a thread decodes at once.
+/// The bytes of encoded pages that a thread decodes as one batch.
 const BATCH_BYTES: usize = 256 << 10;
 /// The number of batches that the calling thread decodes before it starts other threads.
 const BATCHES_WITHOUT_THREADS: usize = 16;
-/// Maximum number of threads besides the calling one, which could not read pages fast enough for more.
+/// Maximum number of decoding threads besides the calling thread. The calling thread could not read pages fast enough
+/// to keep more of them busy.
 const EXTRA_THREADS_MAX: usize = 7;
 
 /// Why a page cannot be decoded.
@@ -31,13 +32,13 @@ pub(crate) enum PageError {
     WrongKey(PageKey),
 }
 
-/// All pages of a state, decoded.
+/// All pages of a state, after decoding.
 pub(crate) struct DecodedPages {
     /// The pages that each thread has decoded.
     parts: Vec<HashedPages>,
 }
 
-/// Accepts the encoded pages of a state.
+/// Accepts the encoded pages of a state, and distributes them in batches to the decoding threads.
 pub(crate) struct PageDecoder<'scope, 'env> {
     scope: &'scope Scope<'scope, 'env>,
     sender: SyncSender<PageBatch>,
@@ -50,7 +51,7 @@ pub(crate) struct PageDecoder<'scope, 'env> {
     own: Result<HashedPages, PageError>,
 }
 
-/// Encoded pages, one after another.
+/// A batch of encoded pages, concatenated in one buffer.
 #[derive(Default)]
 struct PageBatch {
     bytes: Vec<u8>,
@@ -70,7 +71,8 @@ fn decode_pages_with_threads<R>(
     extra_thread_count: usize,
     read: impl FnOnce(&mut PageDecoder<'_, '_>) -> R,
 ) -> (R, Result<DecodedPages, PageError>) {
-    // A thread finds its next batch waiting, even while the calling thread decodes one.
+    // Queue up to two batches per thread, so that a thread finds its next batch waiting even while the calling thread
+    // is busy decoding.
     let (sender, receiver) = sync_channel(2 * extra_thread_count);
     let receiver = Mutex::new(receiver);
     thread::scope(|scope| {
@@ -127,7 +129,7 @@ impl PageDecoder<'_, '_> {
             }
             Ok(pages)
         };
-        // If the system refuses a thread, the others do its work.
+        // Ignore a thread that the system refuses to start: the other threads do its work.
         let started = (0..self.extra_thread_count).filter_map(|_| {
             loader_thread()
                 .spawn_scoped(self.scope, decode_batches)
@@ -147,7 +149,7 @@ impl PageDecoder<'_, '_> {
     fn finish(mut self) -> Result<DecodedPages, PageError> {
         let last = mem::take(&mut self.batch);
         self.decode_here(&last);
-        // This ends the threads once they have decoded the waiting batches.
+        // Close the channel, which ends the threads once they have decoded the waiting batches.
         drop(self.sender);
         let mut parts = vec![self.own?];
         for thread in self.threads {
@@ -185,7 +187,7 @@ fn run_jobs(jobs: Vec<LoadJob<'_>>, extra_thread_count: usize) {
     };
     thread::scope(|scope| {
         for _ in 0..extra_thread_count {
-            // If the system refuses a thread, the others do its work.
+            // Ignore a thread that the system refuses to start: the other threads do its work.
             drop(loader_thread().spawn_scoped(scope, work));
         }
         work();

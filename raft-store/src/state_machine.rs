@@ -35,8 +35,8 @@ pub struct Machine {
 /// Builds one snapshot, of the state at the time when the background worker starts the job.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
-    /// `None` once the request is sent, so that waiting for a snapshot that cannot be built does not keep the store
-    /// from stopping.
+    /// The background worker's inbox. `None` once the request is sent: holding the sender while waiting for a snapshot
+    /// that cannot be built would keep the store from stopping.
     background: Option<InboxSender<BackgroundRequest>>,
 }
 
@@ -116,7 +116,8 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     }
 }
 
-/// The result of a request to the named worker.
+/// Awaits a worker's reply to a request, and converts a failure into an I/O error. `worker` names the worker in the
+/// error if it has stopped.
 async fn await_worker<T, E: Error + 'static>(
     result: oneshot::Receiver<Result<T, E>>,
     worker: &str,

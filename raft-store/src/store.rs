@@ -20,11 +20,11 @@ const REPLAY_BATCH_BYTES_MAX: u64 = 1 << 20;
 pub struct Store {
     /// The directory's identity.
     pub identity: Arc<Directory>,
-    /// The log.
+    /// The Raft log, to be passed to openraft.
     pub log: LogStore,
-    /// The state machine.
+    /// The Raft state machine, to be passed to openraft.
     pub machine: Machine,
-    /// The applied state.
+    /// The in-memory state, from which reads are served.
     pub applied: Arc<AppliedState>,
     /// Failure notifications, and control of snapshots and purges.
     pub control: StoreControl,
@@ -46,7 +46,7 @@ impl StoreTasks {
         Self { cores, directory }
     }
 
-    /// Waits until all have stopped.
+    /// Waits until all of the store's threads have stopped.
     pub async fn stopped(self) {
         for core in self.cores {
             core.stopped().await;
@@ -56,15 +56,15 @@ impl StoreTasks {
 }
 
 impl Store {
-    /// Keeps answers only for the entries that this node proposes from now on. The others are never read, and the
-    /// answers to a megabyte of replayed entries can take more memory than the node has.
+    /// Keeps commands' results only for the entries that this node proposes from now on. Nobody reads the results of
+    /// other entries, and those of a megabyte of replayed entries can take more memory than the node has.
     pub fn keep_answers_only_of(&self, node: u64) {
         let last = self.control.log.last_log_id();
         self.applied.keep_answers_for_proposer(node, last);
     }
 
-    /// Applies the committed entries that the state lacks. Openraft would do so, too, but 64 entries at a time, which with
-    /// their answers can take more memory than the state.
+    /// Applies the committed entries that the state lacks. Without this call, openraft applies them 64 at a time, and
+    /// that many entries with their results can take more memory than the state.
     ///
     /// # Errors
     /// An entry cannot be read or applied.
@@ -78,7 +78,7 @@ impl Store {
             }
             let entries = log.read_entries(next, end, REPLAY_BATCH_BYTES_MAX)?;
             if entries.first().map(|entry| entry.log_id.index) != Some(next) {
-                // Openraft reports the gap.
+                // The log lacks the next entry. Stop without an error, because openraft reports the gap.
                 return Ok(());
             }
             self.machine.apply_entries(entries).await?;

@@ -10,7 +10,7 @@ use crate::runtime::Runtime;
 use crate::snapshot::SnapshotFile;
 
 openraft::declare_raft_types!(
-    /// openraft as this project uses it.
+    /// The types with which this project instantiates openraft.
     pub TypeConfig:
         D = Payload,
         R = Applied,
@@ -19,11 +19,11 @@ openraft::declare_raft_types!(
         AsyncRuntime = Runtime,
 );
 
-/// Id of a log entry: the leadership that appended it, and its index.
+/// The id of a log entry: the term and node of the leader that appended it, and its index.
 pub type LogId = alias::LogIdOf<TypeConfig>;
-/// The leadership that appended an entry: a term and a node.
+/// The term and node id of the leader that appended an entry.
 pub type CommittedLeaderId = alias::CommittedLeaderIdOf<TypeConfig>;
-/// A vote, or a leadership once it is committed.
+/// A Raft vote for a candidate in a term. Once the vote is committed, the candidate is that term's leader.
 pub type Vote = alias::VoteOf<TypeConfig>;
 /// An entry of the log.
 pub type LogEntry = alias::EntryOf<TypeConfig>;
@@ -69,19 +69,19 @@ impl fmt::Display for Payload {
 pub struct Applied {
     /// Index of the entry.
     pub index: u64,
-    /// Revision of the state after it.
+    /// The state's revision after the entry.
     pub revision: u64,
-    /// One answer for each command, in order; empty for blanks and memberships.
+    /// The result of each of the entry's commands, in order. Empty for blank entries and membership entries.
     pub answers: Vec<Answer>,
 }
 
 /// A cluster member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Member {
-    /// The random id of its data directory: a wiped directory is another instance.
+    /// The random id of the member's data directory. A wiped directory gets a new id.
     pub instance: u128,
-    /// Host and port on which it listens for its peers.
+    /// The host and port on which the member listens for its peers.
     pub peer_address: String,
-    /// The URL of its HTTP API, for clients and other nodes.
+    /// The URL of the member's HTTP API, for clients and other nodes.
     pub http_url: String,
 }

@@ -17,10 +17,12 @@ use crate::env::Wakeup;
 use crate::observer::LockUse;
 use crate::types::{Applied, LogEntry, LogId, Membership, Payload, StoredMembership};
 
-/// An inline slice starts no further command after this time.
+/// Time limit for applying a slice of commands inline, on the caller's thread. Once it has passed, the slice starts no
+/// further command.
 const INLINE_SLICE_DURATION_MAX: Duration = Duration::from_micros(500);
 
-/// An entry that cannot be applied. It is never skipped, because the node would diverge.
+/// The error for a log entry that cannot be applied. Such an entry is never skipped, because this node's state would
+/// then diverge from the other nodes'.
 #[derive(Debug, Error)]
 #[error("entry {index} cannot be applied")]
 pub(crate) struct ApplyError {
@@ -32,7 +34,7 @@ pub(crate) struct ApplyError {
 pub(crate) struct PartlyAppliedEntry {
     pub(super) id: LogId,
     pub(crate) entry: Entry,
-    /// Encoded size.
+    /// The size of the entry's encoded payload.
     bytes: u64,
     answers: Vec<Answer>,
 }
@@ -44,14 +46,14 @@ pub(crate) enum DecodedEntry {
     Blank(LogId),
 }
 
-/// Applies entries. Its callers take turns: one entry is complete before the next begins.
+/// Applies log entries to the state. Callers must finish one entry before they begin the next.
 #[derive(Debug)]
 pub(crate) struct EntryApplier {
     applied: Arc<AppliedState>,
     /// Wakes the checkpointer when enough bytes have been applied.
     checkpoint: Wakeup,
     checkpoint_bytes: u64,
-    /// The bytes applied since the checkpointer was last woken.
+    /// The bytes of log applied since the checkpointer was last woken.
     bytes_since_wake: AtomicU64,
 }
 
@@ -69,7 +71,8 @@ impl EntryApplier {
         }
     }
 
-    /// Applies the next slice of an entry. Returns the entry's result once it is complete.
+    /// Applies the next slice of an entry's commands. Returns the entry's result after its last command, and `None`
+    /// while commands remain.
     pub(super) fn apply_slice(&self, open: &mut PartlyAppliedEntry) -> Option<Applied> {
         let asked = self.applied.env.monotonic();
         self.apply_slice_locked(self.applied.inner.write(), asked, open, None)
@@ -171,7 +174,8 @@ impl EntryApplier {
     }
 }
 
-/// Whether a command concerns one claim in one pool, so that its cost does not grow with the state.
+/// Whether a command concerns only one claim in one pool. The cost of such a command does not grow with the state, so
+/// it may be applied inline.
 fn is_quick(command: &Command) -> bool {
     match command {
         Command::ClaimCreate(claim) => claim.pool().is_some(),

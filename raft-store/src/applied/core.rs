@@ -14,12 +14,13 @@ use crate::env::{Core, Inbox, InboxSender, Next, Wakeup, inbox};
 use crate::failure::{StoreFailure, StoreFailureChannel};
 use crate::types::{Applied, LogEntry};
 
-/// The largest entry that is decoded inline.
+/// Maximum payload size of an entry that is decoded and applied inline, on the caller's thread. Larger entries go to
+/// the worker.
 const INLINE_ENTRY_BYTES_MAX: usize = 16 << 10;
 
 type ApplyResult = Result<Vec<Applied>, ApplyError>;
 
-/// Submits entries. Await each result before you submit more.
+/// The handle that submits committed log entries to be applied. Await each result before you submit more entries.
 #[derive(Debug, Clone)]
 pub(crate) struct ApplyHandle {
     worker: InboxSender<ApplyRequest>,
@@ -37,7 +38,8 @@ pub(crate) struct ApplyWorker {
 
 /// Entries to apply, in order, and where their results go.
 struct ApplyRequest {
-    /// It precedes `entries`.
+    /// An entry that is already decoded and may be partly applied. The worker finishes it before it starts on
+    /// `entries`.
     partial_entry: Option<PartlyAppliedEntry>,
     entries: vec::IntoIter<LogEntry>,
     results: Vec<Applied>,
@@ -45,7 +47,8 @@ struct ApplyRequest {
 }
 
 impl ApplyHandle {
-    /// Starts to apply entries. The receiver is closed without a result if applying has stopped.
+    /// Starts to apply entries, and returns a receiver for their results. The receiver is closed without a result if
+    /// applying has stopped.
     pub(crate) fn submit(&self, mut entries: Vec<LogEntry>) -> oneshot::Receiver<ApplyResult> {
         let (done, result) = oneshot::channel();
         let mut partial_entry = self.decode_sole_small_entry(&entries);
@@ -69,7 +72,9 @@ impl ApplyHandle {
         result
     }
 
-    /// Several entries are a backlog, and go to the worker. So does everything after a failure, which may have stopped it.
+    /// Decodes the entry if `entries` is a single small entry of commands, which may be applied inline. Returns `None`
+    /// to leave the entries to the worker: several entries are a backlog, and after a storage failure the worker may
+    /// have stopped, so nothing may bypass it.
     fn decode_sole_small_entry(&self, entries: &[LogEntry]) -> Option<PartlyAppliedEntry> {
         let [entry] = entries else { return None };
         let EntryPayload::Normal(payload) = &entry.payload else {
@@ -78,13 +83,13 @@ impl ApplyHandle {
         if payload.bytes().len() > INLINE_ENTRY_BYTES_MAX || self.failures.first().is_some() {
             return None;
         }
-        // The worker reports an entry that cannot be decoded.
+        // If decoding fails, leave the entry to the worker, which reports the error.
         PartlyAppliedEntry::decode(entry.log_id, payload).ok()
     }
 }
 
 impl ApplyWorker {
-    /// The worker, which `wakeup` wakes, and its handle.
+    /// Creates the worker and the handle that submits entries to it. The handle wakes the worker through `wakeup`.
     pub(crate) fn new(
         applier: EntryApplier,
         failures: StoreFailureChannel,
@@ -112,7 +117,7 @@ impl ApplyWorker {
             index: error.index,
             reason,
         });
-        // The caller may be gone; the failure is published either way.
+        // Ignore a caller that has stopped waiting: the failure is already published.
         drop(work.done.send(Err(error)));
         Next::Stop
     }
@@ -136,7 +141,7 @@ impl Core for ApplyWorker {
             match work.entries.next().map(decode_entry).transpose() {
                 Err(error) => return self.fail(work, error),
                 Ok(None) => {
-                    // openraft may have stopped waiting; the entries are applied anyway.
+                    // Ignore a failed send: openraft may have stopped waiting, and the entries are applied either way.
                     drop(work.done.send(Ok(work.results)));
                     return Next::Again;
                 }

@@ -4,17 +4,17 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-/// How many entries are remembered.
+/// The number of recent log entries whose state digests are kept.
 const DIGEST_RING_CAPACITY: usize = 65_536;
 
-/// The state's digest at the end of an entry.
+/// The state's digest and revision after one log entry was applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DigestMark {
-    /// The revision at the end of the entry.
+    /// The state's revision after the log entry.
     pub revision: u64,
-    /// The entry.
+    /// The index of the log entry.
     pub index: u64,
-    /// The digest.
+    /// The state's digest after the log entry.
     pub digest: u128,
 }
 
@@ -23,11 +23,11 @@ pub struct DigestMark {
 pub enum DigestAnswer {
     /// The digest after the first entry that reached the requested revision.
     At(DigestMark),
-    /// That revision has not been reached.
+    /// This node has not reached the requested revision yet.
     NotYet,
-    /// The entry is older than those that are remembered.
+    /// The requested revision is older than the digests that the ring buffer still has.
     Gone {
-        /// The lowest revision that is still available.
+        /// The lowest revision whose digest is still available.
         oldest: u64,
     },
 }
@@ -36,12 +36,13 @@ pub enum DigestAnswer {
 #[derive(Debug)]
 pub(super) struct DigestRing {
     marks: VecDeque<DigestMark>,
-    /// The revision before the first mark. No digest is known at or below it.
+    /// The state's revision before the oldest entry in the ring. No digest is known at or below this revision.
     floor_revision: u64,
 }
 
 impl DigestRing {
-    /// An empty ring that starts at `revision`. `mark`, if given, is the entry that first reached it.
+    /// Creates a ring for a state that is at `revision`. `mark`, if given, is the digest of the entry that first
+    /// reached that revision, and becomes the ring's first element.
     pub(super) fn starting_at_revision(revision: u64, mark: Option<DigestMark>) -> Self {
         match mark {
             Some(mark) if mark.revision == revision && revision > 0 => Self {
@@ -88,7 +89,8 @@ impl DigestRing {
         self.marks.get(position.ok()?).map(|mark| mark.digest)
     }
 
-    /// The first entry at which the latest revision was reached, if it is still known.
+    /// The digest mark of the log entry that first reached the latest revision; `None` if the ring no longer has that
+    /// entry.
     pub(super) fn first_mark_of_latest_revision(&self) -> Option<DigestMark> {
         let latest = self.marks.back()?.revision;
         if latest <= self.floor_revision {

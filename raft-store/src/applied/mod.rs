@@ -39,27 +39,27 @@ pub(crate) const COMMANDS_PER_LOCK_MAX: usize = 256;
 /// How far this node has applied the log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct AppliedAt {
-    /// Index of the last entry; `None` before the first.
+    /// The index of the last applied entry; `None` if no entry has been applied.
     pub index: Option<u64>,
-    /// Revision of the state after it.
+    /// The state's revision after the last applied entry.
     pub revision: u64,
 }
 
 /// A state with its log position and membership.
 #[derive(Debug)]
 pub(crate) struct LoadedState {
-    /// The state.
+    /// The allocator's state.
     pub(crate) state: State,
-    /// The last entry in it.
+    /// The id of the last log entry that the state includes; `None` if it includes none.
     pub(crate) last: Option<LogId>,
-    /// The membership at that entry.
+    /// The cluster's membership as of the last applied entry.
     pub(crate) membership: StoredMembership,
-    /// The first entry at which the state's revision was reached, as far as is known.
+    /// The index and digest of the log entry that first reached the state's revision; `None` if that entry is unknown.
     pub(crate) digest_mark: Option<DigestMark>,
 }
 
 impl LoadedState {
-    /// The state before the first entry.
+    /// The empty state, before any log entry is applied.
     pub(crate) fn empty() -> Self {
         Self {
             state: State::new(),
@@ -83,18 +83,19 @@ pub(crate) struct StateSnapshot {
 
 type SnapshotCallback = Box<dyn FnOnce(StateSnapshot) + Send + Sync>;
 
-/// The state behind its lock.
+/// The live in-memory state behind its read-write lock. Log entries are applied to it, and reads are served from it.
 pub struct AppliedState {
     inner: RwLock<AppliedStateInner>,
     position: watch::Sender<AppliedAt>,
-    /// The state's version, for readers that need no lock and tolerate a slight delay.
+    /// A copy of the active state version that can be read without the lock. It may lag slightly behind the state.
     version: AtomicU32,
-    /// Access control is on.
+    /// Whether access control is on. This copy can be read without the state's lock.
     has_access_control: AtomicBool,
     access_lost: AtomicU64,
     applied_bytes: AtomicU64,
     replacement_count: AtomicU64,
-    /// The node whose entries keep their answers, and the last entry that it had at startup. If unset, all entries do.
+    /// This node's id, and the last entry that its log had at startup. Commands' results are kept only for later
+    /// entries that this node proposed. While this is unset, the results of all entries are kept.
     proposer: OnceLock<(u64, Option<LogId>)>,
     env: Arc<dyn Env>,
     observer: Arc<dyn StoreObserver>,
@@ -107,7 +108,7 @@ struct AppliedStateInner {
     digests: DigestRing,
     /// Whether an entry is partly applied.
     mid_entry: bool,
-    /// Whether a command is partly applied. Other threads see this only after a panic.
+    /// Whether a command is partly applied. Another thread can find this true only if applying panicked.
     mid_command: bool,
     snapshot_waiters: Vec<SnapshotCallback>,
 }
@@ -151,7 +152,7 @@ impl AppliedState {
         })
     }
 
-    /// Runs a closure under the read lock. Keep it short, because it blocks applying.
+    /// Runs a closure under the read lock. Keep the closure short, because no log entry can be applied while it runs.
     ///
     /// # Panics
     /// If applying panicked in the middle of a command. The process is then shutting down.
@@ -173,7 +174,7 @@ impl AppliedState {
         now
     }
 
-    /// The result that a command would have now. Changes nothing.
+    /// Returns the result that a command would have if it were applied now. Changes nothing.
     ///
     /// # Panics
     /// If applying panicked in the middle of a command. The process is then shutting down.
@@ -181,7 +182,7 @@ impl AppliedState {
         self.try_out(|state| state.dry_run(envelope))
     }
 
-    /// Runs a trial that leaves the state as it was.
+    /// Runs `trial`, such as a dry run, under the write lock. `trial` must leave the state as it found it.
     ///
     /// # Panics
     /// If applying panicked in the middle of a command. The process is then shutting down.
@@ -194,8 +195,8 @@ impl AppliedState {
         answer
     }
 
-    /// A consistent snapshot between two commands, for checks that must not block the state. Drop it to end its
-    /// copy-on-write overhead.
+    /// Takes an in-memory snapshot of the state between two commands, for long checks that must not hold the state's
+    /// lock. Drop the snapshot soon: while it exists, writes must copy the pages that they change.
     ///
     /// # Panics
     /// If applying panicked in the middle of a command. The process is then shutting down.
@@ -205,7 +206,8 @@ impl AppliedState {
         inner.state.snapshot()
     }
 
-    /// Keeps answers only for the entries that a node proposes after this one.
+    /// Keeps commands' results only for the entries that `node` proposes after the entry `after`, and discards the
+    /// results of all other entries. Only the first call has an effect.
     pub(crate) fn keep_answers_for_proposer(&self, node: u64, after: Option<LogId>) {
         self.proposer.get_or_init(|| (node, after));
     }
@@ -215,7 +217,7 @@ impl AppliedState {
         proposer.is_none_or(|(node, after)| *node == id.leader_id.node_id && Some(id) > *after)
     }
 
-    /// Subscribes to the applied position.
+    /// Subscribes to the index of the last applied entry and the state's revision.
     pub fn watch(&self) -> watch::Receiver<AppliedAt> {
         self.position.subscribe()
     }
@@ -235,7 +237,8 @@ impl AppliedState {
         self.has_access_control.load(Ordering::Acquire)
     }
 
-    /// A value that changes whenever a privilege may have been lost on this node.
+    /// A pair of counters that changes whenever a caller may have lost a privilege on this node. While the pair is
+    /// unchanged, earlier authorizations stay valid.
     pub fn access_epoch(&self) -> (u64, u64) {
         (self.replaced(), self.access_lost.load(Ordering::Acquire))
     }
@@ -259,8 +262,8 @@ impl AppliedState {
         self.inner.read().membership.clone()
     }
 
-    /// The digest at the end of the first entry after which the revision is at least `revision`;
-    /// the latest one where `None`.
+    /// The state's digest after the first log entry that brought the revision to at least `revision`. If `revision` is
+    /// `None`, returns the latest digest.
     pub fn digest_at(&self, revision: Option<u64>) -> DigestAnswer {
         self.inner.read().digests.digest_at_revision(revision)
     }
@@ -280,13 +283,14 @@ impl AppliedState {
         self.applied_bytes.load(Ordering::Relaxed)
     }
 
-    /// The last applied entry and the membership at it.
+    /// The id of the last applied entry, and the membership as of that entry.
     pub(crate) fn last_id_and_membership(&self) -> (Option<LogId>, StoredMembership) {
         let inner = self.inner.read();
         (inner.last, inner.membership.clone())
     }
 
-    /// Takes a snapshot at the end of the current entry, or immediately if none is being applied.
+    /// Passes an in-memory snapshot of the state to `receive`: at the end of the entry that is being applied, or
+    /// immediately if there is no such entry.
     pub(crate) fn snapshot_at_entry_end(
         &self,
         receive: impl FnOnce(StateSnapshot) + Send + Sync + 'static,
@@ -311,7 +315,8 @@ impl AppliedState {
         self.replace_locked(inner, RebuiltState::new(loaded));
     }
 
-    /// Replaces the state with a rebuilt one if both are at the same entry. Otherwise returns the rebuilt one.
+    /// Replaces the live state with `replay` if both have applied the same last entry, and returns `None`. Otherwise
+    /// hands `replay` back, so that it can catch up.
     pub(crate) fn replace_if_caught_up(&self, replay: RebuiltState) -> Option<RebuiltState> {
         let inner = self.inner.write();
         if inner.mid_entry || inner.last != replay.last_log_id() {
@@ -359,7 +364,8 @@ impl AppliedState {
         }
     }
 
-    /// Finishes an entry: records and publishes its position and digest.
+    /// Finishes an entry: records and publishes its position and digest, and serves the callers that wait for a
+    /// snapshot. Returns the state's revision.
     fn finish_entry(
         &self,
         inner: &mut RwLockWriteGuard<'_, AppliedStateInner>,

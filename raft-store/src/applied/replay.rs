@@ -5,7 +5,7 @@ use super::applier::{ApplyError, DecodedEntry, decode_entry, log_id_to_position}
 use super::digests::{DigestMark, DigestRing};
 use crate::types::{LogEntry, LogId, StoredMembership};
 
-/// A second state that is catching up with the live one.
+/// A second state, built from a snapshot, that replays the log until it has caught up with the live state.
 #[derive(Debug)]
 pub(crate) struct RebuiltState {
     pub(super) loaded: LoadedState,
@@ -19,7 +19,7 @@ impl RebuiltState {
         Self { loaded, digests }
     }
 
-    /// The last entry in it.
+    /// The id of the last log entry that the rebuilt state includes.
     pub(crate) fn last_log_id(&self) -> Option<LogId> {
         self.loaded.last
     }

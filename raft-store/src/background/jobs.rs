@@ -18,7 +18,7 @@ pub(super) struct SnapshotJob {
     pub(super) stage: SnapshotStage,
     pub(super) started_at: Duration,
     pub(super) done: SnapshotResultSender,
-    /// How long to wait before the next attempt, should this one fail.
+    /// How long to wait before retrying if this attempt to build the snapshot fails.
     pub(super) pause: Duration,
 }
 
@@ -29,11 +29,11 @@ pub(super) enum SnapshotStage {
 
 /// A pending request to build a snapshot.
 pub(super) struct PendingSnapshotBuild {
-    /// The earliest time of the next attempt, after a failure.
+    /// The earliest time at which the build may start. It is set after a failed attempt, to delay the retry.
     pub(super) not_before: Duration,
     /// Whether the in-memory snapshot has been requested.
     pub(super) capture_requested: bool,
-    /// How long to wait before the next attempt, should this one fail.
+    /// How long to wait before retrying if this attempt to build the snapshot fails.
     pub(super) pause: Duration,
     pub(super) done: SnapshotResultSender,
 }
@@ -41,7 +41,7 @@ pub(super) struct PendingSnapshotBuild {
 pub(super) struct SnapshotReceiveJob {
     pub(super) meta: SnapshotMeta,
     pub(super) file: SnapshotFile,
-    /// `None` until the file is checked.
+    /// The next step in making the received file the current snapshot; `None` until the file is verified.
     pub(super) commit_step: Option<SnapshotCommitStep>,
     pub(super) done: oneshot::Sender<Result<SnapshotFile, SnapshotError>>,
 }
@@ -62,10 +62,10 @@ pub(super) struct StateRebuildJob {
 }
 
 pub(super) enum RebuildStage {
-    /// First, read the file.
+    /// Stage 1: load and verify the snapshot file that came from another node.
     Read,
-    /// Then replace the local snapshot with it.
+    /// Stage 2: replace the local snapshot file with the received file.
     Commit(RebuiltState, SnapshotCommitStep),
-    /// Then replay the log until the new state has caught up with the live one.
+    /// Stage 3: replay the log until the rebuilt state has caught up with the live state.
     Replay(RebuiltState),
 }

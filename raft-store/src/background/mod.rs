@@ -30,13 +30,13 @@ use crate::wal::SharedLogState;
 /// When checkpoints are taken, and how fast the background writes.
 #[derive(Debug, Clone, Copy)]
 pub struct BackgroundOptions {
-    /// The bytes of log after which a checkpoint is due.
+    /// The bytes of applied log entries after which the next checkpoint is due.
     pub checkpoint_bytes: u64,
     /// The time after which a checkpoint is due, if anything was applied.
     pub checkpoint_interval: Duration,
-    /// The maximum write rate of checkpoints and snapshots. Most are small enough to be written more slowly.
+    /// The maximum write rate of checkpoints and snapshots. Most of them are small, and are throttled to a lower rate.
     pub bytes_per_second: u64,
-    /// The bytes of log retained before the purge point.
+    /// The bytes of log that a purge keeps even though a snapshot and a checkpoint cover them.
     pub log_kept: u64,
     /// Bytes of checkpoints that sled may keep in memory, roughly.
     pub checkpoint_memory_bytes: u64,
@@ -54,16 +54,18 @@ impl Default for BackgroundOptions {
     }
 }
 
-/// A write rate, in bytes per second, that hardly affects claims.
+/// The write rate to which checkpoints and snapshots are normally throttled. It is low enough to hardly slow down
+/// claims.
 const THROTTLED_BYTES_PER_SECOND: u64 = 8 << 20;
-/// A job too large for that rate is spread over this many seconds.
+/// The longest time that throttling may stretch a checkpoint or snapshot to. A job that would take longer at
+/// `THROTTLED_BYTES_PER_SECOND` gets a higher rate.
 const THROTTLED_JOB_SECONDS_MAX: u64 = 30;
 
 /// The delay before retrying a checkpoint that lacked disk space.
 const DISK_FULL_RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// sled's write amplification, measured at the disk during one checkpoint. It rewrites its own pages, each with many
-/// rows.
+/// The bytes that sled writes to disk for each byte of a checkpoint, as measured during one checkpoint. The factor
+/// exceeds 1 because sled rewrites whole pages of its own, each with many rows.
 const SLED_WRITE_AMPLIFICATION: u64 = 3;
 
 /// A request to the background worker.
@@ -89,7 +91,7 @@ pub(crate) enum BackgroundRequest {
         file: SnapshotFile,
         done: oneshot::Sender<Result<(), SnapshotError>>,
     },
-    /// Recompute the digest from all records, and report whether it matches.
+    /// Recompute the state's digest from all records, and report whether it equals the digest that the state maintains.
     VerifyDigest { done: oneshot::Sender<bool> },
     /// Take a checkpoint now, and report when it is durable.
     Checkpoint { done: oneshot::Sender<()> },
@@ -119,18 +121,19 @@ pub(crate) struct BackgroundWorker {
     job: Option<BackgroundJob>,
     /// The callers waiting for a checkpoint that starts after their request.
     checkpoint_waiters: Vec<oneshot::Sender<()>>,
-    /// Receives the next in-memory snapshot.
+    /// The slot in which the in-memory snapshot for the next checkpoint arrives.
     capture: Arc<Mutex<Option<StateSnapshot>>>,
     capture_requested: bool,
     last_capture: Option<LastCheckpointCapture>,
-    /// The snapshot files that are waiting to be built.
+    /// The queued requests to build a snapshot file.
     pending_builds: VecDeque<PendingSnapshotBuild>,
     build_capture: Arc<Mutex<Option<StateSnapshot>>>,
     /// The earliest time of the next step, which enforces the rate limit.
     not_before: Duration,
-    /// How long the steps of the running checkpoint took; its waits do not count.
+    /// The time spent in the steps of the running checkpoint, excluding the waits between them.
     work_time: Duration,
-    /// No checkpoint before then, so that a slow disk is not busy with checkpoints alone.
+    /// The earliest time at which the next periodic checkpoint may start. The pause keeps a slow disk from spending all
+    /// its time on checkpoints.
     pause_until: Duration,
 }
 
@@ -168,7 +171,8 @@ impl BackgroundWorker {
         }
     }
 
-    /// Whether a caller is waiting, which lifts the rate limit. Building a snapshot is never urgent.
+    /// Whether a caller is waiting for the running job or a queued job, in which case the write rate limit is lifted. A
+    /// snapshot build never counts, because it is not urgent.
     fn has_waiting_caller(&self) -> bool {
         let awaited = match &self.job {
             Some(BackgroundJob::Checkpoint(_, forced)) => !forced.is_empty(),
@@ -237,14 +241,15 @@ impl BackgroundWorker {
         }
     }
 
-    /// Starts the next job: a queued request, a wanted snapshot, or a due checkpoint.
+    /// Starts the next job: a queued request, a pending snapshot build, or a checkpoint that is due.
     fn begin_next_job(&mut self, now: Duration) -> Next {
         self.job = self.queued_jobs.pop_front();
         if self.job.is_some() {
             return Next::Again;
         }
         if self.capture_requested {
-            // Start nothing else, which would keep the in-memory snapshot waiting.
+            // A checkpoint has already requested its in-memory snapshot. Start no other job first, because that
+            // snapshot would stay in memory meanwhile.
             return self.begin_checkpoint(now);
         }
         let wanted_in = match self.poll_pending_snapshot_build(now) {
@@ -291,7 +296,8 @@ impl BackgroundWorker {
         Next::Again
     }
 
-    /// The time until a checkpoint is due, or until the next check.
+    /// The time until the next checkpoint is due. If nothing was applied since the last checkpoint, returns the time
+    /// until the worker should check again.
     fn time_until_checkpoint(&mut self, now: Duration) -> Duration {
         if !self.checkpoint_waiters.is_empty() {
             return Duration::ZERO;
@@ -307,7 +313,8 @@ impl BackgroundWorker {
             return self.dependencies.options.checkpoint_interval;
         };
         if before.last == last {
-            // Poll, since applying entries does not wake this worker.
+            // Nothing was applied since the last checkpoint. Check again after the interval, because applying a few
+            // entries does not wake this worker.
             return self.dependencies.options.checkpoint_interval;
         }
         let since = now.saturating_sub(before.captured_at);
@@ -343,7 +350,7 @@ impl BackgroundWorker {
         now: Duration,
     ) -> Next {
         if self.dependencies.checkpointer.is_disk_full(&job) {
-            // Waiting callers learn that the checkpoint failed.
+            // Dropping the reply channels tells the waiting callers that the checkpoint failed.
             drop(forced);
             return self.abort_checkpoint_disk_full(*job, now);
         }
@@ -383,7 +390,7 @@ impl BackgroundWorker {
                     "a checkpoint is durable"
                 );
                 for done in forced.drain(..) {
-                    // The caller may be gone.
+                    // Ignore a caller that has stopped waiting.
                     done.send(()).ok();
                 }
             }
@@ -417,22 +424,25 @@ impl BackgroundWorker {
         self.work_time = Duration::ZERO;
         self.pause_until = now + DISK_FULL_RETRY_DELAY;
         if let Some(capture) = &mut self.last_capture {
-            // The entries applied so far still need a checkpoint, even if no more follow.
+            // Forget how far the abandoned checkpoint reached, so that the retry happens even if no further entry is
+            // applied.
             capture.last = self.dependencies.durable.checkpoint_log_id();
         }
         Next::Again
     }
 
-    /// Recomputes the digest to detect memory corruption.
+    /// Recomputes the state's digest from its records, to detect memory corruption. Sends true to `done` if the digest
+    /// matches.
     fn verify_digest(&self, done: oneshot::Sender<bool>) -> Next {
         let capture = self.dependencies.applied.snapshot();
-        // The caller may be gone, and will ask again.
+        // Ignore a caller that has stopped waiting: it will ask again.
         done.send(capture.digest_recount() == capture.digest()).ok();
         Next::Again
     }
 
-    /// Applies the rate limit after writing `bytes` of a job of `total` bytes. If the next checkpoint is already due,
-    /// the rate must keep up with the log, which cannot be purged until then.
+    /// Delays the job's next step to limit its write rate, after it wrote `bytes` of about `total` bytes. If enough log
+    /// has accumulated for another checkpoint, only the configured maximum rate applies, because the log cannot be
+    /// purged until that checkpoint is written.
     fn throttle_writes(&mut self, bytes: u64, total: u64, now: Duration) {
         let options = self.dependencies.options;
         let gently = if self.bytes_since_checkpoint() < options.checkpoint_bytes {
@@ -454,7 +464,7 @@ impl Core for BackgroundWorker {
             && self.queued_jobs.is_empty()
             && self.checkpoint_waiters.is_empty()
         {
-            // An unfinished checkpoint leaves rows that the next start removes.
+            // Stop even in the middle of a checkpoint. The rows that it has written are removed after the next start.
             return Next::Stop;
         }
         if self.job.is_none() {

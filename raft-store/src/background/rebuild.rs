@@ -13,9 +13,9 @@ use crate::env::Next;
 use crate::errors::format_error_chain;
 use crate::snapshot::{SnapshotCommitStep, SnapshotError};
 
-/// Maximum bytes of entries per read.
+/// Maximum bytes of log entries that one replay step reads.
 const LOG_READ_BYTES_MAX: u64 = 1 << 20;
-/// The polling interval while this node has not yet reached the snapshot's entry.
+/// How often a rebuild checks whether the live state has reached the last entry of the received snapshot.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl BackgroundWorker {
@@ -38,7 +38,8 @@ impl BackgroundWorker {
         }
     }
 
-    /// Performs the next step; `None` once the state has been replaced.
+    /// Performs the next step of a rebuild, and returns when to run the step after it. Returns `None` once the live
+    /// state has been replaced.
     fn advance_rebuild_stage(
         &mut self,
         job: &mut StateRebuildJob,
@@ -46,7 +47,7 @@ impl BackgroundWorker {
         match std::mem::replace(&mut job.stage, RebuildStage::Read) {
             RebuildStage::Read => {
                 let loaded = self.load_and_verify_snapshot(&mut job.file, &job.meta)?;
-                // The local snapshot may contain the same corruption.
+                // Mark the local snapshot as damaged, because it may contain the same corruption as the live state.
                 self.dependencies.snapshots.mark_current_damaged();
                 self.dependencies.durable.record_snapshot(None);
                 job.stage =
@@ -90,7 +91,8 @@ impl BackgroundWorker {
         Ok(Some(Next::Again))
     }
 
-    /// Applies the next entries of the log, up to one that has been applied here.
+    /// Applies the next batch of log entries to `replay`, no further than the index `upto`, which the live state has
+    /// already applied.
     fn replay_log_entries(
         &self,
         replay: &mut RebuiltState,

@@ -20,7 +20,7 @@ use crate::failure::StoreFailure;
 use crate::snapshot::{SnapshotCommitStep, SnapshotError, SnapshotFile, SnapshotWriter, format};
 use crate::types::{Snapshot, SnapshotMeta};
 
-/// How much of a snapshot is written at once.
+/// The bytes of a snapshot file that one step writes.
 const SNAPSHOT_BATCH_BYTES: usize = 1 << 20;
 /// The initial and maximum delay between attempts to build a snapshot. The delay doubles after each failure.
 const SNAPSHOT_RETRY_DELAY_RANGE: (Duration, Duration) =
@@ -82,7 +82,7 @@ impl BackgroundWorker {
                 Next::Again
             }
             Ok(Some(snapshot)) => {
-                // openraft may have stopped waiting; the file is kept anyway.
+                // Ignore a failed send: openraft may have stopped waiting, and the snapshot file is kept either way.
                 drop(job.done.send(Ok(snapshot)));
                 Next::Again
             }
@@ -115,7 +115,8 @@ impl BackgroundWorker {
                 let total = writer.estimated_size(pages.len());
                 let rest = total.saturating_sub(writer.written_bytes());
                 let free = self.dependencies.snapshots.free_bytes().map_err(failed)?;
-                // A partial snapshot would waste disk space that the log needs.
+                // Give up early if the rest of the snapshot does not fit, because a partial file would take disk space
+                // that the log needs.
                 if free < rest {
                     let (path, bytes) = (path.clone(), rest);
                     return Err(SnapshotError::DiskFull { path, bytes, free });
@@ -148,8 +149,9 @@ impl BackgroundWorker {
                     took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX),
                     "a snapshot is durable"
                 );
-                // openraft treats the reported snapshot as committed. A received one that covers more stays, and may
-                // never be installed.
+                // If a received snapshot that covers more of the log stays current, still report the snapshot that was
+                // just built. openraft treats the reported snapshot as committed, and the received snapshot may never
+                // be installed.
                 let (meta, file) = if current.meta.last_log_id > job.meta.last_log_id {
                     (job.meta.clone(), job.file.clone())
                 } else {
@@ -163,7 +165,8 @@ impl BackgroundWorker {
         }
     }
 
-    /// Schedules a retry. A failed build is harmless, since the log is kept.
+    /// Logs a failed snapshot build and schedules a retry. The failure loses no data, because the log is not purged
+    /// without a snapshot.
     fn schedule_snapshot_retry(
         &mut self,
         error: &SnapshotError,
@@ -194,8 +197,9 @@ impl BackgroundWorker {
         Next::Again
     }
 
-    /// Starts the first pending build if it is due and its in-memory snapshot is ready. Otherwise returns the time to
-    /// wait.
+    /// Advances the first pending snapshot build: once the build is due, requests an in-memory snapshot, and starts the
+    /// job when that arrives. Returns `Err` with the time until the build is due, or `Err(None)` if no build is
+    /// pending.
     pub(super) fn poll_pending_snapshot_build(
         &mut self,
         now: Duration,
@@ -223,11 +227,13 @@ impl BackgroundWorker {
                 });
             return Ok(Next::Again);
         }
-        // Start no checkpoint meanwhile, which would keep the in-memory snapshot waiting.
+        // Wait for the requested in-memory snapshot. Start no checkpoint first, because that snapshot would stay in
+        // memory meanwhile.
         Ok(Next::Wait(None))
     }
 
-    /// Queues a snapshot build. A failed earlier build is retried at once, since this one would wait behind it.
+    /// Queues a snapshot build. If an earlier build is waiting for its retry, it is retried at once, because the new
+    /// build would otherwise wait behind it.
     pub(super) fn queue_snapshot(&mut self, done: SnapshotResultSender) {
         if let Some(first) = self.pending_builds.front_mut() {
             first.not_before = Duration::ZERO;
@@ -240,8 +246,8 @@ impl BackgroundWorker {
         });
     }
 
-    /// Four steps: verify, sync, rename, sync the directory. An invalid file is the sender's error, and leaves nothing
-    /// behind.
+    /// Performs the next of the four steps that accept a received snapshot file: verify, sync, rename, sync the
+    /// directory. An invalid file is the sender's error, so it is discarded and does not fail the store.
     pub(super) fn step_receive(&mut self, mut job: Box<SnapshotReceiveJob>) -> Next {
         let stepped = match &mut job.commit_step {
             None => self
@@ -265,7 +271,8 @@ impl BackgroundWorker {
                 self.dependencies
                     .durable
                     .record_snapshot(current.meta.last_log_id);
-                // A snapshot older than the current one is not kept, but may be installed.
+                // If the current snapshot is newer, the received file was not kept. Return the temporary file then,
+                // because openraft may still install it.
                 let file = if ours { current.file } else { job.file };
                 drop(job.done.send(Ok(file)));
             }
@@ -277,7 +284,8 @@ impl BackgroundWorker {
         Next::Again
     }
 
-    /// Loads and verifies the snapshot, makes it durable if necessary, then swaps the state.
+    /// Performs the next step of installing a snapshot: loads and verifies the file, makes it durable if necessary,
+    /// then replaces the state.
     pub(super) fn step_install(&mut self, mut job: Box<SnapshotInstallJob>) -> Next {
         let Some(loaded) = job.loaded.take() else {
             return match self.load_and_verify_snapshot(&mut job.file, &job.meta) {
@@ -358,7 +366,8 @@ impl BackgroundWorker {
         Ok(loaded)
     }
 
-    /// Fails the store, since openraft cannot continue without the snapshot that it is installing.
+    /// Publishes a failed installation as a fatal storage failure, because openraft cannot continue without the
+    /// snapshot that it is installing.
     fn on_install_failure(
         &mut self,
         error: SnapshotError,
@@ -377,7 +386,7 @@ impl BackgroundWorker {
         if !is_valid {
             self.dependencies.durable.record_snapshot(None);
         }
-        // The caller may be gone; a corrupt snapshot stays marked either way.
+        // Ignore a caller that has stopped waiting: a corrupt snapshot stays marked as damaged either way.
         done.send(is_valid).ok();
         Next::Again
     }

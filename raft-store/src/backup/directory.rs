@@ -21,19 +21,19 @@ use crate::identity::{self, IDENTITY_FILE_NAME, Identity, IdentityError, STAGED_
 use crate::open::{OpenError, StoreOptions, open};
 use crate::snapshot::SnapshotError;
 
-/// How many entries are applied at once.
+/// The number of log entries that are read and applied in one batch.
 const ENTRIES_PER_APPLY: u64 = 256;
 
 /// Why a data directory cannot be inspected.
 #[derive(Debug, Error)]
 pub enum DirectoryError {
-    /// It has no identity file.
+    /// The directory has no identity file.
     #[error("{0} is not an ipamd data directory; specify the node's --data-dir")]
     NoIdentity(String),
-    /// Its identity cannot be read.
+    /// The directory's identity file cannot be read.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// A node could not start with it either.
+    /// The directory cannot be opened as a store, so a node could not start with it either.
     #[error(transparent)]
     Open(#[from] OpenError),
     /// An entry of the log cannot be read or applied.
@@ -59,7 +59,8 @@ impl DirectoryError {
         }
     }
 
-    /// The cause, without the remedies for a running cluster. Those empty the directory, which a restore may still need.
+    /// Describes the error for a restore. The text omits the usual repair advice, which is to empty the directory,
+    /// because the restore may still need the data.
     pub fn describe_for_restore(&self) -> String {
         match self {
             Self::Identity(IdentityError::InUse { .. })
@@ -86,25 +87,26 @@ pub fn is_data_dir(fs: &dyn Fs, dir: &Path) -> bool {
     has(IDENTITY_FILE_NAME) || has("wal")
 }
 
-/// The end of a log.
+/// The indexes at which a stopped node's log ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogEnd {
-    /// The last entry that this node knew to be committed.
+    /// The index of the last entry that the node knew to be committed, or 0.
     pub committed: u64,
-    /// The last entry.
+    /// The index of the last entry in the log, committed or not, or 0.
     pub last: u64,
 }
 
 /// The contents of a stopped node's data directory.
 #[derive(Debug)]
 pub struct Found {
-    /// Its identity.
+    /// The directory's identity.
     pub identity: Identity,
-    /// Its state, with the whole log applied.
+    /// The node's state, with the whole log applied.
     pub backup: Backup,
-    /// The end of its log.
+    /// The last index and the last committed index of the node's log.
     pub log: LogEnd,
-    /// Why the checkpoint was not used, if the state came from snapshot and log alone.
+    /// Why the checkpoint store was unusable, in which case the state came from snapshot and log alone. `None` if the
+    /// store was usable.
     pub copy_damaged: Option<String>,
 }
 
@@ -115,7 +117,7 @@ impl Backup {
     /// The first file that is damaged or cannot be read.
     pub fn check_snapshots(fs: &dyn Fs, dir: &Path) -> Result<(), SnapshotError> {
         let snapshots = dir.join("snapshots");
-        // Opening the directory reports one that cannot be listed.
+        // Ignore a directory that cannot be listed: opening the store reports that error.
         let names = fs.list(&snapshots).unwrap_or_default();
         let names = names.iter().filter(|name| name.ends_with(".snapshot"));
         let waiting =
@@ -124,7 +126,7 @@ impl Backup {
         paths.try_for_each(|path| Self::read(fs, &path).map(drop))
     }
 
-    /// Loads the state of a stopped node. It includes entries that may never have been committed.
+    /// Loads the state of a stopped node. The state includes log entries that may never have been committed.
     ///
     /// # Errors
     /// The directory is in use, or a node could not start with it.
@@ -181,7 +183,8 @@ impl Backup {
     }
 }
 
-/// A read-only checkpoint store, since the entries applied here may never have been committed.
+/// A checkpoint backend that discards all writes. Inspecting a directory applies entries that may never have been
+/// committed, and those must not reach a checkpoint.
 #[derive(Debug)]
 struct ReadOnlyBackend {
     backend: SledBackend,
@@ -203,7 +206,7 @@ impl AppliedBackend for ReadOnlyBackend {
     }
 }
 
-/// A read-only view of the stored rows, if there are any.
+/// A read-only view of the checkpoint store's rows. `None` stands for an empty store, which replaces a damaged store.
 #[derive(Debug)]
 struct ReadOnlyStore(Option<Box<dyn AppliedStore>>);
 

@@ -12,19 +12,20 @@ use crate::codec::{self, EntryRecord};
 use crate::control::StoreControl;
 use crate::types::{LogEntry, LogId};
 
-/// Consecutive committed entries.
+/// A batch of consecutive committed log entries, for a continuous backup.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LogBatch {
-    /// The checksum of the entry before the first, unless that was purged.
+    /// The checksum of the entry just before the batch; `None` if the log no longer has that entry.
     pub previous_checksum: Option<u32>,
-    /// The index and checksum of the last entry, if there is any.
+    /// The index and checksum of the batch's last entry; `None` if the batch is empty.
     pub last: Option<(u64, u32)>,
-    /// The entries.
+    /// The encoded entries, each preceded by its size.
     pub bytes: Vec<u8>,
 }
 
 impl StoreControl {
-    /// The entries after an index, up to `applied` and about `bytes_max`. `None` if the first is purged. Blocks on the disk.
+    /// Reads the log entries after the index `after`, up to the entry `applied` and to about `bytes_max` bytes. Returns
+    /// `None` if the first of these entries is purged. Blocks on disk I/O.
     ///
     /// # Errors
     /// An entry cannot be read.
@@ -35,7 +36,8 @@ impl StoreControl {
         bytes_max: u64,
     ) -> io::Result<Option<LogBatch>> {
         let mut batch = LogBatch::default();
-        // While a snapshot is installed, the log may still have entries that were never committed.
+        // Read nothing unless the log has the entry `applied`. While a snapshot is being installed, the log may still
+        // have entries that were never committed.
         if !self.log.has_entry(applied) {
             return Ok((after == applied.index).then_some(batch));
         }
@@ -63,7 +65,8 @@ impl StoreControl {
     }
 }
 
-/// A log ID alone does not identify an entry: a cluster whose disks were all rolled back uses its IDs again.
+/// The checksum of an entry's term and commands, which identifies the entry. A log ID alone does not, because a cluster
+/// whose disks were all rolled back uses its IDs again.
 fn entry_checksum(entry: &LogEntry) -> u32 {
     let term = crc32c::crc32c(&entry.log_id.leader_id.term.to_le_bytes());
     match &entry.payload {
@@ -73,8 +76,8 @@ fn entry_checksum(entry: &LogEntry) -> u32 {
 }
 
 impl Backup {
-    /// Applies the entries of a [`LogBatch`] that the state lacks, and stops before one that is dated after `until_ms`.
-    /// An entry without a date, such as a new leader's first one, counts as dated `undated_ms`.
+    /// Applies the entries of a [`LogBatch`] that the state lacks, and stops before the first entry that is dated after
+    /// `until_ms`. An entry without a date, such as a new leader's first one, counts as dated `undated_ms`.
     ///
     /// # Errors
     /// An entry cannot be decoded, or does not follow the state.

@@ -31,19 +31,20 @@ pub use self::pending_restore::PendingRestore;
 pub use self::stream::BackupStream;
 pub use crate::snapshot::format::SnapshotSummary;
 
-/// A state with its log position.
+/// A state with its log position, read from a backup file or from a stopped node's data directory.
 #[derive(Debug)]
 pub struct Backup {
     loaded: LoadedState,
-    /// How far the state reaches. `None` for an ordinary backup file.
+    /// Up to what time the state has every acknowledged write, if it was replayed from a continuous backup. `None` for
+    /// an ordinary backup file.
     pub completeness: Option<Completeness>,
 }
 
 impl Backup {
-    /// Reads and checks a file.
+    /// Reads and verifies a backup file, and builds its state.
     ///
     /// # Errors
-    /// It cannot be read, or is not a whole backup.
+    /// The file cannot be read, or is not a whole backup.
     pub fn read(fs: &dyn Fs, path: &Path) -> Result<Self, SnapshotError> {
         let file = open_backup_file(fs, path)?;
         let (_, loaded) = format::load_snapshot_file(&file)?;
@@ -53,32 +54,32 @@ impl Backup {
         })
     }
 
-    /// Checks a file and summarizes it, without building its state.
+    /// Verifies a backup file and summarizes it, without building its state.
     ///
     /// # Errors
-    /// It cannot be read, or is not a whole backup.
+    /// The file cannot be read, or is not a whole backup.
     pub fn read_summary(fs: &dyn Fs, path: &Path) -> Result<SnapshotSummary, SnapshotError> {
         format::read_summary(&open_backup_file(fs, path)?)
     }
 
-    /// The state.
+    /// The state in the backup.
     pub fn state(&self) -> &State {
         &self.loaded.state
     }
 
-    /// The state, for modification before a restore.
+    /// The state in the backup, for modification before a restore.
     pub fn state_mut(&mut self) -> &mut State {
-        // The recorded digest mark no longer applies to the modified state.
+        // Drop the recorded digest, because the caller's changes will make it wrong.
         self.loaded.digest_mark = None;
         &mut self.loaded.state
     }
 
-    /// The ID of its last entry. IDs compare by term first, as in a Raft election.
+    /// The ID of the last log entry in the backup. IDs compare by term first, as in a Raft election.
     pub fn last_log_id(&self) -> Option<LogId> {
         self.loaded.last
     }
 
-    /// Index of the last entry in it.
+    /// The index of the last log entry in the backup, or 0 if it has none.
     pub fn last_index(&self) -> u64 {
         self.loaded.last.map_or(0, |last| last.index)
     }
@@ -92,7 +93,7 @@ impl Backup {
     /// Replaces the membership with these members, all of them voters.
     #[must_use]
     fn with_voters(mut self, members: std::collections::BTreeMap<u64, Member>) -> Self {
-        // Lower than any leader's log id.
+        // Use term 0, so that the last log id is lower than that of any entry by the new cluster's leaders.
         let last = LogId::new(
             CommittedLeaderId {
                 term: 0,

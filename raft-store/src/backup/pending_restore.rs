@@ -32,10 +32,10 @@ impl PendingRestore {
         }))
     }
 
-    /// Converts it into a durable snapshot for a cluster of these members, ready to be installed.
+    /// Converts the staged backup into a durable snapshot for a cluster of `members`, ready to be installed.
     ///
     /// # Errors
-    /// It cannot be read or written.
+    /// The backup cannot be read, or the snapshot cannot be written.
     pub async fn snapshot(
         &self,
         control: &StoreControl,
@@ -78,7 +78,8 @@ impl Backup {
                 source,
             }
         };
-        // A node may have started in it and found no others to form a cluster with.
+        // Reuse the node id of an existing identity file. A node may have started in this directory and found no others
+        // to form a cluster with.
         let node =
             identity::read_identity(fs.as_ref(), dir).map(|found| found.map(|found| found.node))?;
         let claimed = Directory::lock_and_read_identity(env, dir, node.unwrap_or(1))?;

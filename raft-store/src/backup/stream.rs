@@ -12,21 +12,22 @@ use crate::control::StoreControl;
 use crate::snapshot::format::SnapshotEncoder;
 use crate::types::SnapshotMeta;
 
-/// A chunk ends with the first page that exceeds this size.
+/// The target size of a chunk of the backup. A chunk ends with the page that brings it to this size.
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// The bytes of a backup, in chunks. Encoding is CPU work: keep it off threads that serve requests.
 #[derive(Debug, Clone)]
 pub struct BackupStream {
-    /// `None` after the last chunk.
+    /// The encoder of the remaining chunks; `None` after the last chunk.
     encoder: Option<SnapshotEncoder>,
-    /// Shared with the live state until it changes them; each is freed once it is encoded.
+    /// The pages that are still to be encoded. Each is shared with the live state until the state changes it, and is
+    /// dropped once it is encoded.
     pages: vec::IntoIter<(PageKey, Page)>,
     last_index: u64,
 }
 
 impl BackupStream {
-    /// A backup of the state at the end of the current entry.
+    /// Starts a backup of the state as it is after the log entry that is being applied.
     ///
     /// # Errors
     /// The header cannot be encoded, or the store has stopped.
@@ -50,7 +51,7 @@ impl BackupStream {
         })
     }
 
-    /// Index of the last entry in it.
+    /// The index of the last log entry in the backup.
     pub fn last_index(&self) -> u64 {
         self.last_index
     }
@@ -90,7 +91,7 @@ impl Iterator for BackupStream {
 }
 
 impl StoreControl {
-    /// Writes a backup durably into the data directory, and returns its path. Blocks meanwhile.
+    /// Writes a backup durably into the data directory, and returns its path. Blocks until the file is synced.
     ///
     /// # Errors
     /// An I/O error. No partial file stays.

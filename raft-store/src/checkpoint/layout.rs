@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::applied::DigestMark;
 use crate::codec::{LogIdRecord, Record, StoredMembershipRecord};
 
-/// Maximum size of a value, which keeps the nodes of sled's tree small.
+/// Maximum size of a row's value. The limit keeps the nodes of sled's tree small.
 pub(super) const ROW_VALUE_BYTES_MAX: u32 = 32 << 10;
 
 /// The key of the row that names the current checkpoint.
@@ -22,19 +22,19 @@ pub(super) const CURRENT_CHECKPOINT_KEY: &[u8] = b"c";
 /// The description of the current checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CurrentRecord {
-    /// The data directory's instance id.
+    /// The instance id of the data directory that the checkpoint belongs to.
     pub(super) instance: u128,
-    /// The checkpoint's number.
+    /// The checkpoint's sequence number.
     pub(super) cut: u64,
     /// Size of the encoded manifest.
     pub(super) manifest_size: u64,
-    /// Its checksum.
+    /// The checksum of the encoded manifest.
     pub(super) manifest_checksum: u32,
     /// The last entry in the checkpoint.
     pub(super) last: Option<LogIdRecord>,
-    /// The membership at that entry.
+    /// The membership as of the checkpoint's last entry.
     pub(super) membership: StoredMembershipRecord,
-    /// The first entry at which the state's revision was reached.
+    /// The index and digest of the log entry that first reached the state's revision; `None` if that entry is unknown.
     pub(super) mark: Option<DigestMark>,
     /// Digest of the state.
     pub(super) digest: u128,
@@ -48,7 +48,7 @@ impl Record for CurrentRecord {
 /// The list of all pages in a checkpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ManifestRecord {
-    /// In order of their keys.
+    /// Each page's key and stored version, sorted by key.
     pub(super) pages: Vec<(PageKey, PageVersion)>,
 }
 
@@ -57,14 +57,14 @@ impl Record for ManifestRecord {
     const SIZE_MAX: usize = 256 << 20;
 }
 
-/// A page as it was last written.
+/// The manifest's description of a stored page: which checkpoint last wrote it, and its size and checksum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PageVersion {
-    /// The checkpoint that wrote it.
+    /// The sequence number of the checkpoint that wrote the page.
     pub(super) cut: u64,
-    /// Its encoded size.
+    /// The size of the encoded page.
     pub(super) size: u32,
-    /// Checksum of its encoded form.
+    /// The checksum of the encoded page.
     pub(super) checksum: u32,
 }
 
@@ -74,7 +74,7 @@ impl PageVersion {
     }
 }
 
-/// A parsed key.
+/// The parsed key of a row in the checkpoint store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum CheckpointRowKey {
     Current,
@@ -134,7 +134,7 @@ impl CheckpointRowKey {
     }
 }
 
-/// The parts of a value with their numbers.
+/// Splits `bytes` into parts that each fit into a row, numbered from 0.
 pub(super) fn split_into_row_values(bytes: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     (0..).zip(bytes.chunks(ROW_VALUE_BYTES_MAX as usize))
 }

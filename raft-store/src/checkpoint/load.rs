@@ -14,7 +14,7 @@ use crate::types::LogId;
 /// The contents of a checkpoint store.
 #[derive(Debug)]
 pub(crate) struct LoadedCheckpoint {
-    /// The state, if a checkpoint was ever completed and no snapshot is newer.
+    /// The checkpoint's state; `None` if no checkpoint was ever completed, or if a snapshot is newer.
     pub(crate) loaded: Option<LoadedState>,
     /// The last entry in the checkpoint.
     pub(crate) last: Option<LogId>,
@@ -24,12 +24,13 @@ pub(crate) struct LoadedCheckpoint {
     pub(super) manifest_rows: Vec<Vec<u8>>,
     /// The highest checkpoint number in any row.
     pub(super) highest_number: u64,
-    /// The rows of incomplete or obsolete checkpoints.
+    /// The keys of the rows that belong to incomplete or obsolete checkpoints, and can be deleted.
     pub(super) orphans: Vec<Vec<u8>>,
 }
 
-/// Reads and verifies all rows, and builds the state. If a snapshot reaches `snapshot_index` and the checkpoint does
-/// not, the node starts from that snapshot. The checkpoint's pages are then only compared with their checksums.
+/// Reads and verifies all rows of the checkpoint store, and builds the state. `snapshot_index` is the last index in the
+/// newest snapshot. If the checkpoint ends before it, the node will start from the snapshot, so the pages are only
+/// compared with their checksums and no state is built.
 pub(crate) fn read_checkpoint(
     store: &mut dyn AppliedStore,
     instance: u128,
@@ -62,7 +63,7 @@ pub(crate) fn read_checkpoint(
     reading.finish(pages, store.has_completed_checkpoint())
 }
 
-/// The state of a scan over the rows.
+/// The progress of a scan over the rows of the checkpoint store.
 #[derive(Default)]
 struct CheckpointRowScan {
     /// The index of the last entry in the newest snapshot.
@@ -80,7 +81,8 @@ struct CheckpointRowScan {
 }
 
 impl CheckpointRowScan {
-    /// Rows come in order of their keys: the current one, manifests, pages.
+    /// Processes the next row. Rows arrive in key order: the row that names the current checkpoint, then the manifests,
+    /// then the pages.
     fn visit_row(
         &mut self,
         key: &[u8],
@@ -133,7 +135,8 @@ impl CheckpointRowScan {
         Ok(())
     }
 
-    /// All parts of the manifest have been seen.
+    /// Verifies and decodes the manifest, unless that is already done. Call this only after all of the manifest's rows
+    /// have been visited.
     fn ensure_manifest_decoded(&mut self) -> Result<(), CheckpointError> {
         if self.manifest.is_some() {
             return Ok(());
@@ -188,7 +191,8 @@ impl CheckpointRowScan {
         self.current.is_some() && self.snapshot_index > self.last().map(|id| id.index)
     }
 
-    /// All rows have been seen.
+    /// Ends the scan after the last row: checks that no page is missing, and builds and verifies the state unless a
+    /// snapshot is newer. `completed` says whether the store ever completed a checkpoint.
     fn finish(
         mut self,
         pages: DecodedPages,

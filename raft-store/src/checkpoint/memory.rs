@@ -11,7 +11,7 @@ use crate::env::sim::SimRng;
 
 type KeyValueRows = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// A store that outlives the simulated process. Clones are the same store.
+/// An in-memory checkpoint store that outlives the simulated process. Clones share the same rows.
 #[derive(Debug, Clone)]
 pub struct MemoryBackend(Arc<Mutex<MemoryStoreState>>);
 
@@ -36,7 +36,7 @@ impl MemoryStoreState {
 }
 
 impl MemoryBackend {
-    /// An empty store whose losses follow from `seed`.
+    /// Creates an empty store. `seed` determines which unsynced writes a simulated crash loses.
     pub fn new(seed: u64) -> Self {
         Self(Arc::new(Mutex::new(MemoryStoreState {
             rng: SimRng::new(seed),
@@ -87,7 +87,7 @@ impl MemoryBackend {
         true
     }
 
-    /// Removes one stored row; the index wraps around. Returns false if there is none.
+    /// Removes one stored row. `row` wraps around at the number of rows. Returns false if the store is empty.
     pub fn lose(&self, row: usize) -> bool {
         let mut memory = self.0.lock();
         let rows = memory.durable.len();
@@ -104,7 +104,7 @@ impl MemoryBackend {
         self.0.lock().free = bytes;
     }
 
-    /// How many rows there are.
+    /// The number of rows in the store.
     pub fn rows(&self) -> usize {
         self.0.lock().current.len()
     }
@@ -118,7 +118,7 @@ impl MemoryBackend {
 impl AppliedBackend for MemoryBackend {
     fn open(&self) -> io::Result<Box<dyn AppliedStore>> {
         let mut memory = self.0.lock();
-        // As with sled's file, data left by an earlier process is synced before it is relied on.
+        // Sync the writes that an earlier process left unsynced, as the sled backend does when it opens its file.
         memory.sync();
         let generation = memory.generation;
         Ok(Box::new(MemoryCheckpointStore {

@@ -30,14 +30,14 @@ pub use self::sled_store::SledBackend;
 pub(crate) use self::writer::{CheckpointJob, CheckpointProgress, Checkpointer};
 use crate::codec::DecodeError;
 
-/// The free space required to write a checkpoint. A store that has hit a full disk becomes unwritable, and the log
-/// needs space too.
+/// The free disk space required to write a checkpoint. The margin is needed because a checkpoint store that has hit a
+/// full disk becomes unwritable, and because the log needs space too.
 pub const FREE_BYTES_MIN: u64 = 32 << 20;
 
 /// A change of one row: its key, and its new value or `None` to delete it.
 pub type RowChange = (Vec<u8>, Option<Vec<u8>>);
 
-/// A callback that visits the rows of a store.
+/// A callback that receives the key and value of each row of a store.
 pub type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) + 'a;
 
 /// An ordered key-value store in which checkpoints are kept.
@@ -66,8 +66,8 @@ pub trait AppliedStore: Send + fmt::Debug {
     /// The marker cannot be written.
     fn mark_verified(&mut self) -> io::Result<()>;
 
-    /// Durably records that a checkpoint was completed. From then on a store without one is corrupt, and stores that
-    /// were moved aside may be deleted.
+    /// Durably records that a checkpoint was completed. From then on a store without a checkpoint counts as corrupt,
+    /// and stores that were moved aside may be deleted.
     ///
     /// # Errors
     /// The marker cannot be written.
@@ -90,26 +90,26 @@ pub trait AppliedBackend: Send + Sync + fmt::Debug {
     /// Opens the store, creating it if necessary.
     ///
     /// # Errors
-    /// It cannot be opened. After [`AppliedBackend::move_aside`], a new one can be created.
+    /// The store cannot be opened. After [`AppliedBackend::move_aside`], a new store can be created.
     fn open(&self) -> io::Result<Box<dyn AppliedStore>>;
 
     /// Moves the store's files aside, under a name that includes the reason (one short word).
     ///
     /// # Errors
-    /// They cannot be moved.
+    /// The files cannot be moved.
     fn move_aside(&self, reason: &str) -> io::Result<()>;
 }
 
 /// Why a checkpoint cannot be loaded.
 #[derive(Debug, Error)]
 pub enum CheckpointError {
-    /// The store failed.
+    /// The key-value store could not be opened or read.
     #[error("the applied store cannot be read")]
     Store(#[source] io::Error),
     /// A required row is missing or corrupt.
     #[error("the applied store is damaged: {problem}")]
     Damaged {
-        /// What is wrong.
+        /// A description of the missing or corrupt data.
         problem: String,
     },
     /// A row cannot be decoded.
@@ -118,7 +118,7 @@ pub enum CheckpointError {
     /// The store belongs to another data directory.
     #[error("the applied store belongs to instance {found:032x}")]
     Foreign {
-        /// That data directory.
+        /// The instance id of the data directory that wrote the checkpoint store.
         found: u128,
     },
     /// The pages cannot be loaded as a state.

@@ -6,18 +6,22 @@
 //!
 //! Reopening the database would empty the cache, too, but leaks the blob files whose removal sled has deferred.
 
-/// The tree of tiny nodes. Checkpoints are in the default tree.
+/// The name of the sled tree whose tiny nodes a sweep reads, to make sled evict its cache. Checkpoints are in the
+/// default tree.
 const SWEEP_TREE_NAME: &str = "cache-sweep";
-/// A node gets 8 or 9 consecutive keys, so these make about two nodes for each shard.
+/// The number of keys in the tree that a sweep reads. A tree node gets 8 or 9 consecutive keys, so this makes about two
+/// tree nodes for each of the 256 shards of sled's cache.
 const SWEEP_KEY_COUNT: u16 = 4_608;
-/// With 8 keys a node, this is more than 64 accesses.
+/// How often a sweep reads each key. With 8 keys per tree node, this exceeds the 64 accesses after which a shard of
+/// sled's cache evicts.
 const SWEEP_READS_PER_KEY: usize = 9;
-/// sled loads the neighbours of a row with it: a row counts as this many times its size,
+/// The factor by which a row's size is multiplied to estimate its cost in sled's cache, because sled loads a row's
+/// neighbours with it.
 const ROW_CACHE_COST_FACTOR: u64 = 4;
-/// and as at least this size, also when it is removed.
+/// The minimum size at which a row is counted in the estimate of sled's cache, even if the row is being removed.
 const ROW_CACHE_COST_BYTES_MIN: u64 = 4 << 10;
 
-/// Estimates how much sled has cached since the last sweep.
+/// Estimates how much sled has cached, and makes sled evict its cache (a "sweep") when the estimate reaches a limit.
 #[derive(Debug)]
 pub(super) struct SledCacheSweeper {
     bytes_max: u64,
@@ -25,7 +29,7 @@ pub(super) struct SledCacheSweeper {
 }
 
 impl SledCacheSweeper {
-    /// Sweeps whenever about `bytes_max` were cached.
+    /// Creates a sweeper that makes sled evict its cache whenever about `bytes_max` bytes have been cached.
     pub(super) fn new(bytes_max: u64) -> Self {
         Self {
             bytes_max,
@@ -33,7 +37,7 @@ impl SledCacheSweeper {
         }
     }
 
-    /// Counts a row that is read, written or removed.
+    /// Adds a row that is read, written or removed to the estimate of sled's cache.
     pub(super) fn record_row_access(&mut self, value_bytes: usize) {
         let bytes = (value_bytes as u64).max(ROW_CACHE_COST_BYTES_MIN) * ROW_CACHE_COST_FACTOR;
         self.bytes = self.bytes.saturating_add(bytes);

@@ -23,15 +23,16 @@ use super::{AppliedBackend, AppliedStore, RowChange, RowVisitor};
 use crate::env;
 use crate::errors::is_environment_error;
 
-/// sled's page cache; the state is served from our own memory.
+/// The maximum capacity of sled's page cache. It can be small, because reads are served from the in-memory state, not
+/// from sled.
 const SLED_CACHE_BYTES: u64 = 32 << 20;
 /// The marker file that exists while the database is being opened.
 const OPENING_MARKER_FILE: &str = "opening";
 /// The marker file that exists once a checkpoint was completed.
 const COMPLETED_MARKER_FILE: &str = "completed";
-/// How many directories that were moved aside are kept.
+/// Maximum number of unusable sled directories that are kept after they were moved aside.
 const QUARANTINED_DIRS_MAX: usize = 2;
-/// How often, and at which interval, opening checks whether sled's file lock was released.
+/// Maximum number of times that opening checks whether sled's file lock was released, `LOCK_CHECK_INTERVAL` apart.
 const LOCK_CHECKS_MAX: u32 = 500;
 const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -68,7 +69,8 @@ impl SledBackend {
         self.dir.parent().unwrap_or(Path::new("."))
     }
 
-    /// Waits a limited time for the file lock. Any other problem with the file is left for sled to report.
+    /// Waits a limited time until the lock on sled's database file is free. Any other problem with the file is left for
+    /// sled to report.
     fn wait_for_lock_release(&self) {
         let Ok(file) = File::open(self.dir.join("db")) else {
             return;
@@ -79,7 +81,8 @@ impl SledBackend {
             }
             std::thread::sleep(LOCK_CHECK_INTERVAL);
         }
-        // Closing is not enough: a child process that was just forked shares the descriptor.
+        // Unlock explicitly. Closing the file would not release the lock if a child process that was just forked shares
+        // the descriptor.
         file.unlock().ok();
     }
 
@@ -146,7 +149,8 @@ impl AppliedBackend for SledBackend {
         if let Err(error) = &opened
             && is_environment_error(error)
         {
-            // This error says nothing about the directory's contents, so the next attempt starts afresh.
+            // An error of the host, such as a full disk, does not mean that the database is corrupt. Remove the marker,
+            // so that the next attempt may open the database.
             std::fs::remove_file(self.opening_marker_path()).ok();
         }
         opened
@@ -189,14 +193,14 @@ fn list_quarantined_dirs(parent: &Path, prefix: &str) -> io::Result<Vec<(u64, Pa
     Ok(aside)
 }
 
-/// An open database.
+/// An open sled database that stores checkpoints.
 #[derive(Debug)]
 struct SledStore {
     db: sled::Db,
-    /// sled's own file, for the sync that it does not do.
+    /// A second handle to sled's database file, for the `fdatasync` that sled's `flush` omits.
     file: File,
     dir: PathBuf,
-    /// The blob files that are already synced. They are immutable.
+    /// The names of the blob files that are already synced. Blob files are immutable, so one sync is enough.
     blobs: BTreeSet<OsString>,
     sweeper: SledCacheSweeper,
     /// Whether the marker of a completed checkpoint exists.
@@ -219,7 +223,7 @@ impl SledStore {
             if !self.blobs.contains(&name) {
                 match File::open(entry.path()) {
                     Ok(file) => file.sync_all()?,
-                    // sled has already deleted it.
+                    // Skip a blob file that sled has deleted since the directory was listed.
                     Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                     Err(error) => return Err(error),
                 }
@@ -299,8 +303,8 @@ impl AppliedStore for SledStore {
 }
 
 impl Drop for SledStore {
-    /// sled panics if its final sync fails. The database is then leaked, since a storage failure stops the process
-    /// anyway.
+    /// Syncs the database, and leaks it if that fails, because sled would panic when its own final sync fails. The leak
+    /// is harmless: a storage failure stops the process anyway.
     fn drop(&mut self) {
         if self.sync().is_err() {
             std::mem::forget(self.db.clone());

@@ -17,9 +17,9 @@ use crate::codec::{self, PageRecord};
 use crate::snapshot::format::extrapolate_size;
 use crate::types::LogId;
 
-/// A batch is written when it has this many bytes,
+/// The size at which a batch of checkpoint rows is full and is written.
 const BATCH_BYTES_MAX: usize = 1 << 20;
-/// or this many rows: sled's batches slow down with their number.
+/// The number of rows at which a batch is full and is written. sled's batches get slower with the number of their rows.
 const BATCH_ROWS_MAX: usize = 200;
 
 /// Writes checkpoints, and tracks the store's contents.
@@ -33,10 +33,11 @@ pub(crate) struct Checkpointer {
     last_number: u64,
     /// The manifest rows of the current checkpoint.
     manifest_rows: Vec<Vec<u8>>,
-    /// The state's epoch that the manifest corresponds to; `None` after the state was replaced, when all pages must be
-    /// written.
+    /// The epoch of the in-memory snapshot that the current checkpoint was written from; the next checkpoint writes
+    /// only the pages that changed since. `None` if the state did not come from the checkpoint or was replaced, so that
+    /// all pages must be written.
     epoch: Option<u64>,
-    /// Obsolete rows to delete.
+    /// The keys of the obsolete rows that are still to be deleted.
     obsolete_rows: Vec<Vec<u8>>,
 }
 
@@ -65,19 +66,19 @@ enum CheckpointStage {
     Done,
 }
 
-/// The result of one step of a job.
+/// The result of one step of a checkpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CheckpointProgress {
-    /// This many bytes were written.
+    /// The step wrote this many bytes, and the checkpoint job continues.
     Wrote(u64),
-    /// The checkpoint became the current one.
+    /// The new checkpoint is durable, and has become the current checkpoint.
     Switched,
-    /// Nothing is left to do.
+    /// The checkpoint job has finished.
     Done,
 }
 
 impl CheckpointJob {
-    /// The total size of its pages, estimated from those already written.
+    /// The total size of the pages that this checkpoint writes, estimated from the pages already written.
     pub(crate) fn estimated_size(&self) -> u64 {
         let left = match &self.stage {
             CheckpointStage::Pages(changes) => changes.len(),
@@ -88,7 +89,8 @@ impl CheckpointJob {
 }
 
 impl Checkpointer {
-    /// Continues from a loaded checkpoint. `used` says whether the in-memory state came from it.
+    /// Creates a checkpointer that continues from a loaded checkpoint. `used` says whether the in-memory state was
+    /// built from that checkpoint.
     pub(crate) fn new(
         store: Box<dyn AppliedStore>,
         instance: u128,
@@ -114,7 +116,7 @@ impl Checkpointer {
         }
     }
 
-    /// The state in memory was replaced: the next checkpoint writes all of it.
+    /// Notes that the in-memory state was replaced, so that the next checkpoint writes all pages.
     pub(crate) fn on_state_replaced(&mut self) {
         self.epoch = None;
     }
@@ -170,20 +172,21 @@ impl Checkpointer {
         writes && !self.has_disk_space()
     }
 
-    /// Whether there is enough disk space. If that is unknown, the next write will show it.
+    /// Whether there is enough free disk space for a checkpoint. Returns true if the free space is unknown, because the
+    /// next write will fail if the disk is full.
     fn has_disk_space(&self) -> bool {
         self.store
             .free_bytes()
             .map_or(true, |free| free >= FREE_BYTES_MIN)
     }
 
-    /// Abandons a job that has not become current. The next job rewrites its pages, since they are still newer than the
-    /// current checkpoint's epoch.
+    /// Abandons a checkpoint that has not become current. The next checkpoint writes the same pages again, because they
+    /// still count as changed since the current checkpoint.
     pub(crate) fn abort(&mut self, job: CheckpointJob) {
         self.obsolete_rows.extend(job.manifest_rows);
     }
 
-    /// Performs the next step of a job.
+    /// Performs the next step of a checkpoint.
     pub(crate) fn step(&mut self, job: &mut CheckpointJob) -> io::Result<CheckpointProgress> {
         match &mut job.stage {
             CheckpointStage::Pages(changes) => {
@@ -235,7 +238,8 @@ impl Checkpointer {
                 Ok(CheckpointProgress::Switched)
             }
             CheckpointStage::DeleteObsolete => {
-                // Without disk space, deletion waits for the next checkpoint, since deleting a row also writes.
+                // If disk space is short, leave the obsolete rows to the next checkpoint, because deleting a row also
+                // writes.
                 let rows = if self.has_disk_space() {
                     BATCH_ROWS_MAX
                 } else {
@@ -251,7 +255,8 @@ impl Checkpointer {
                     job.stage = CheckpointStage::Done;
                     return Ok(CheckpointProgress::Done);
                 }
-                // Deleting a row rewrites its neighbours, so it costs as much as a new row.
+                // For the rate limit, count each deleted row like a new row, because a deletion rewrites the row's
+                // neighbours.
                 let bytes = batch.len() * (BATCH_BYTES_MAX / BATCH_ROWS_MAX);
                 self.store.write(batch)?;
                 self.store.sync()?;
@@ -268,13 +273,14 @@ impl Checkpointer {
         size: usize,
     ) -> io::Result<CheckpointProgress> {
         self.store.write(batch)?;
-        // Keep the unsynced tail short: sled loses its whole log if a crash tears a long one.
+        // Sync after every batch: sled loses its whole log if a crash tears a long unsynced tail.
         self.store.sync()?;
         job.bytes += size as u64;
         Ok(CheckpointProgress::Wrote(size as u64))
     }
 
-    /// Encodes the next pages, up to a batch, and notes them in the manifest.
+    /// Encodes the next batch of changed pages, and records them in the manifest. Returns the rows to write, their size
+    /// in bytes, and the number of pages.
     fn encode_page_batch(
         &mut self,
         changes: &mut vec::IntoIter<PageChange>,
@@ -336,7 +342,7 @@ impl Checkpointer {
         Ok((batch, size, pages))
     }
 
-    /// Schedules a page's old rows for deletion after the job.
+    /// Schedules the rows of a page's old version for deletion once the new checkpoint is current.
     fn schedule_page_deletion(&mut self, key: PageKey, version: Option<PageVersion>) {
         if let Some(version) = version {
             let row = |part| {

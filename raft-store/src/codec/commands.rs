@@ -15,12 +15,12 @@ use super::{
 /// A command in the encoding that it has in a log entry. It stays encoded from the receiving node through the leader
 /// into the log.
 ///
-/// If this binary knows its version, it is guaranteed to decode: commands from peers are checked on arrival, because an
-/// undecodable command in the log would stop every node.
+/// If this binary knows the command's version, decoding is guaranteed to succeed. Commands from peers are checked on
+/// arrival, because an undecodable command in the log would stop every node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "UnvalidatedCommand")]
 pub struct EncodedCommand {
-    /// The oldest entry version that can represent it.
+    /// The oldest entry version that can represent the command.
     version: u8,
     bytes: Bytes,
 }
@@ -49,7 +49,7 @@ impl EncodedCommand {
     /// Encodes a command.
     ///
     /// # Errors
-    /// It is larger than an entry may be.
+    /// The command is larger than a log entry may be.
     pub fn encode(envelope: &Envelope) -> Result<Self, EncodeError> {
         let mut bytes = Vec::with_capacity(256);
         let version =
@@ -61,30 +61,32 @@ impl EncodedCommand {
         })
     }
 
-    /// The state version that must be active before it may be appended to the log.
+    /// The state version that must be active before this command may be appended to the log.
     pub fn version(&self) -> u32 {
         self.version.into()
     }
 
-    /// Whether this binary knows its version. It may come from a newer node.
+    /// Whether this binary knows the command's version. A command that a newer node forwarded may have an unknown
+    /// version.
     pub fn is_known(&self) -> bool {
         (1..=Entry::VERSION).contains(&self.version)
     }
 
-    /// How many bytes it takes in an entry.
+    /// The number of bytes that the command takes in a log entry.
     pub fn size(&self) -> usize {
         self.bytes.len()
     }
 
-    /// The command.
+    /// Decodes the command.
     ///
     /// # Errors
-    /// It is of a version that this binary does not know.
+    /// The command has a version that this binary does not know.
     pub fn decode(&self) -> Result<Envelope, DecodeError> {
         decode_payload(&self.bytes, self.version)
     }
 
-    /// Its bytes in an entry of a later version, which has more fields.
+    /// The command's bytes in an entry of `version`. If that is later than the command's own version, the command is
+    /// encoded again, because the later version has more fields.
     fn bytes_for_version(&self, version: u8) -> Result<Cow<'_, [u8]>, EncodeError> {
         if version == self.version {
             return Ok(Cow::Borrowed(&self.bytes));
@@ -96,7 +98,8 @@ impl EncodedCommand {
     }
 }
 
-/// Encodes an entry from these commands, with the same result as [`super::encode`] for the decoded form.
+/// Encodes a log entry from already encoded commands. The bytes are the same as [`super::encode`] produces for the
+/// decoded entry.
 pub(crate) fn encode_entry_from_commands(
     stamp: &Stamp,
     commands: &[EncodedCommand],
@@ -108,7 +111,8 @@ pub(crate) fn encode_entry_from_commands(
     let mut bytes =
         Vec::with_capacity(RECORD_PREFIX_BYTES + size_of::<Stamp>() + size_of::<u64>() + size);
     bytes.extend_from_slice(&[FORMAT, version]);
-    // bincode writes a sequence as its length and its items.
+    // bincode writes a sequence as its length followed by its items. So write the number of commands here, and append
+    // their bytes below.
     let head = (stamp, commands.len());
     append_in_version(&head, version, &Cell::new(version), &mut bytes)?;
     for command in commands {
@@ -120,7 +124,7 @@ pub(crate) fn encode_entry_from_commands(
 
 /// The oldest entry version that has this command.
 pub(super) fn oldest_entry_version(envelope: &Envelope) -> u8 {
-    // This binary is never asked to write a version above its newest.
+    // The upper bound never applies in practice: this binary is never asked to write a version above its newest.
     u8::try_from(envelope.command.since())
         .unwrap_or(u8::MAX)
         .clamp(1, Entry::VERSION)

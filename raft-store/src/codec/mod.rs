@@ -32,41 +32,41 @@ pub use self::records::{
     SnapshotMetaRecord, StoredMembershipRecord, VoteRecord,
 };
 
-/// The encoding of the payload: bincode 2 in its standard configuration.
+/// The format byte that begins every record. 1 means that the payload is bincode 2 in its standard configuration.
 pub const FORMAT: u8 = 1;
 
-/// Bytes before the payload.
+/// The size of a record's prefix: the format byte and the schema version.
 const RECORD_PREFIX_BYTES: usize = 2;
 
 /// Maximum memory that a record's collections may allocate during decoding.
 const DECODE_MEMORY_MAX: usize = 64 << 20;
 
-/// A top-level document with a schema version.
+/// A type that is encoded as a whole record, with a format byte and a schema version.
 pub trait Record: Serialize + DeserializeOwned {
-    /// The newest version that can be written and read.
+    /// The newest schema version of this record type that this binary can write and read.
     const VERSION: u8;
     /// Maximum encoded size, including the prefix.
     const SIZE_MAX: usize;
 
-    /// The oldest version that has all of its variants. The version that its marked fields need is determined while
-    /// encoding.
+    /// The oldest schema version that has all the enum variants that this value uses. Encoding raises the version
+    /// further if the value sets a field that was added later.
     fn oldest_version(&self) -> u8 {
         1
     }
 }
 
-/// Why something could not be encoded.
+/// Why a record could not be encoded.
 #[derive(Debug, Error)]
 pub enum EncodeError {
-    /// It is larger than its kind may be.
+    /// The record exceeds the maximum size of its type.
     #[error("the record takes {size} bytes; at most {max} are allowed")]
     TooLarge {
-        /// Its encoded size.
+        /// The record's encoded size in bytes.
         size: usize,
-        /// The bound.
+        /// The maximum size for the record's type.
         max: usize,
     },
-    /// The encoder refused it.
+    /// bincode failed to encode the record.
     #[error("the record cannot be encoded")]
     Encoder(#[source] bincode::error::EncodeError),
     /// A previously encoded command is corrupt.
@@ -80,32 +80,32 @@ pub enum DecodeError {
     /// The input is shorter than the prefix.
     #[error("the record is cut short")]
     Short,
-    /// This binary does not know the format.
+    /// This binary does not know the record's format byte.
     #[error("the record's format is {found}; this binary supports {FORMAT}")]
     Format {
-        /// The format byte.
+        /// The record's format byte.
         found: u8,
     },
     /// The schema is newer than this binary.
     #[error("the record's schema version is {found}; this binary supports up to {known}")]
     Version {
-        /// The version byte.
+        /// The record's schema version.
         found: u8,
-        /// The newest known.
+        /// The newest schema version that this binary knows for the record's type.
         known: u8,
     },
-    /// There are more bytes than such a record may have.
+    /// The input exceeds the maximum size of the record's type.
     #[error("the record takes {size} bytes; at most {max} are allowed")]
     TooLarge {
-        /// How many there are.
+        /// The size of the input in bytes.
         size: usize,
-        /// The bound.
+        /// The maximum size for the record's type.
         max: usize,
     },
     /// There are trailing bytes after the record.
     #[error("{left} bytes are left over after the record")]
     Trailing {
-        /// How many.
+        /// The number of bytes left over after the record.
         left: usize,
     },
     /// The payload does not match its version's schema.
@@ -116,17 +116,17 @@ pub enum DecodeError {
 /// Encodes a record.
 ///
 /// # Errors
-/// It is larger than [`Record::SIZE_MAX`].
+/// The record is larger than [`Record::SIZE_MAX`].
 pub fn encode<T: Record>(record: &T) -> Result<Vec<u8>, EncodeError> {
     let mut bytes = Vec::new();
     encode_into(record, &mut bytes)?;
     Ok(bytes)
 }
 
-/// Appends an encoded record to `bytes`, which is left as it was on an error.
+/// Appends an encoded record to `bytes`. On an error, `bytes` is left unchanged.
 ///
 /// # Errors
-/// It is larger than [`Record::SIZE_MAX`].
+/// The record is larger than [`Record::SIZE_MAX`].
 pub fn encode_into<T: Record>(record: &T, bytes: &mut Vec<u8>) -> Result<(), EncodeError> {
     let start = bytes.len();
     bytes.extend_from_slice(&[FORMAT, T::VERSION]);
@@ -141,10 +141,11 @@ pub fn encode_into<T: Record>(record: &T, bytes: &mut Vec<u8>) -> Result<(), Enc
     result
 }
 
-/// Appends a value in `version`, without a prefix. If that version lacks a field that is set, `needed` is raised.
+/// Appends a value in the schema version `version`, without a record prefix. If the value sets a field that this
+/// version lacks, raises `needed` to a version that has the field.
 ///
-/// Every value is encoded here and decoded in [`decode_payload`], even if it has no versioned field, because each further
-/// serializer or deserializer would compile all types again.
+/// Every value is encoded here and decoded in [`decode_payload`], even if it has no versioned field, because each
+/// further serializer or deserializer would make the compiler generate the code for all types again.
 fn append_in_version<T: Serialize>(
     value: &T,
     version: u8,
@@ -188,7 +189,7 @@ fn check_record_size<T: Record>(size: usize) -> Result<(), EncodeError> {
     })
 }
 
-/// The sink for bincode. It mostly writes single bytes, for which `std::io::Write` is slow.
+/// A bincode writer that appends to a `Vec`. bincode mostly writes single bytes, for which `std::io::Write` is slow.
 struct VecWriter<'a>(&'a mut Vec<u8>);
 
 impl Writer for VecWriter<'_> {
@@ -205,7 +206,7 @@ impl Writer for VecWriter<'_> {
 /// Decodes a record that takes all of `bytes`.
 ///
 /// # Errors
-/// Of another format or version, too large, damaged, or with bytes left over.
+/// The record has an unknown format or version, is too large or damaged, or is followed by more bytes.
 pub fn decode<T: Record>(bytes: &[u8]) -> Result<T, DecodeError> {
     let (prefix, payload) = bytes
         .split_at_checked(RECORD_PREFIX_BYTES)
@@ -228,7 +229,8 @@ pub fn decode<T: Record>(bytes: &[u8]) -> Result<T, DecodeError> {
     decode_payload(payload, prefix[1])
 }
 
-/// Decodes all of `payload`, whose size the caller has limited.
+/// Decodes a value of the schema version `version` that takes all of `payload`. The caller must have checked the
+/// payload's size.
 fn decode_payload<T: DeserializeOwned>(payload: &[u8], version: u8) -> Result<T, DecodeError> {
     let config = bincode::config::standard().with_limit::<DECODE_MEMORY_MAX>();
     let (decoded, read) =

@@ -41,18 +41,19 @@ impl Record for allocator::command::Entry {
 }
 
 impl Payload {
-    /// Encodes an entry.
+    /// Encodes the commands of a log entry.
     ///
     /// # Errors
-    /// It is larger than an entry may be.
+    /// The entry exceeds the maximum size.
     pub fn encode(entry: &allocator::command::Entry) -> Result<Self, EncodeError> {
         Ok(Self::from_bytes(encode(entry)?.into()))
     }
 
-    /// An entry of commands that are encoded already; its bytes are those of [`Payload::encode`].
+    /// Builds an entry's payload from commands that are already encoded. The bytes are the same as [`Payload::encode`]
+    /// produces.
     ///
     /// # Errors
-    /// It is larger than an entry may be.
+    /// The entry exceeds the maximum size.
     pub fn join(
         stamp: &allocator::command::Stamp,
         commands: &[EncodedCommand],
@@ -74,11 +75,11 @@ impl Payload {
 /// Id of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogIdRecord {
-    /// Term of the leader that appended it.
+    /// The term of the leader that appended the entry.
     pub term: u64,
-    /// That leader.
+    /// The node id of the leader that appended the entry.
     pub node: u64,
-    /// Index in the log.
+    /// The entry's index in the log.
     pub index: u64,
 }
 
@@ -104,14 +105,14 @@ impl From<LogIdRecord> for LogId {
     }
 }
 
-/// A vote.
+/// A Raft vote, in its disk and wire format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct VoteRecord {
-    /// The term.
+    /// The Raft term of the vote.
     pub term: u64,
-    /// The candidate.
+    /// The node id of the candidate that was voted for.
     pub node: u64,
-    /// Whether a quorum has granted it.
+    /// Whether a quorum has granted the vote.
     pub committed: bool,
 }
 
@@ -142,18 +143,18 @@ impl From<VoteRecord> for Vote {
 /// An entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntryRecord {
-    /// Its id.
+    /// The entry's log id.
     pub id: LogIdRecord,
-    /// What it carries.
+    /// The entry's contents: commands, a membership, or nothing.
     pub payload: PayloadRecord,
 }
 
-/// What an entry carries.
+/// The contents of a log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PayloadRecord {
-    /// Nothing: a new leader's first entry.
+    /// An entry without contents, which a new leader appends first.
     Blank,
-    /// Commands, encoded separately.
+    /// An entry with commands. The bytes are an encoded record of their own.
     Normal(Bytes),
     /// A change of membership.
     Membership(MembershipRecord),
@@ -192,14 +193,14 @@ impl From<EntryRecord> for LogEntry {
     }
 }
 
-/// A member.
+/// A cluster member, in its disk and wire format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberRecord {
-    /// Random id of its data directory.
+    /// The random instance id of the member's data directory.
     pub instance: u128,
-    /// Host and port for peers.
+    /// The host and port on which the member listens for its peers.
     pub peer_address: String,
-    /// Its HTTP interface.
+    /// The URL of the member's HTTP API.
     pub http_url: String,
 }
 
@@ -236,7 +237,7 @@ impl From<MemberRecord> for Member {
 /// A membership: one set of voters, or two while it changes, and all members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembershipRecord {
-    /// A quorum is a majority of each of these.
+    /// The sets of voters: one set, or two during a membership change. A quorum needs a majority of each set.
     pub voters: Vec<BTreeSet<u64>>,
     /// All members; those in no set of voters are learners.
     pub members: BTreeMap<u64, MemberRecord>,
@@ -261,7 +262,8 @@ impl From<MembershipRecord> for Membership {
             .into_iter()
             .map(|(id, member)| (id, member.into()))
             .collect();
-        // No node writes a voter that is not a member, but a decoded record must not cause a panic.
+        // Add a default member for any voter that is missing from `members`. No node writes such a record, but decoding
+        // one must not cause a panic.
         for voter in record.voters.iter().flatten() {
             members.entry(*voter).or_default();
         }
@@ -272,9 +274,9 @@ impl From<MembershipRecord> for Membership {
 /// A membership with the id of the entry that set it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredMembershipRecord {
-    /// The entry; `None` before the first.
+    /// The id of the log entry that set the membership; `None` if no entry has set one yet.
     pub id: Option<LogIdRecord>,
-    /// The membership.
+    /// The voters and learners.
     pub membership: MembershipRecord,
 }
 
@@ -296,11 +298,11 @@ impl From<StoredMembershipRecord> for StoredMembership {
 /// A snapshot's metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotMetaRecord {
-    /// The last entry in it.
+    /// The id of the last log entry in the snapshot.
     pub last: Option<LogIdRecord>,
-    /// The membership at that entry.
+    /// The membership as of the snapshot's last entry.
     pub membership: StoredMembershipRecord,
-    /// Unused, and written empty. Releases up to 0.4.0 put a name here.
+    /// An unused field that is written empty. Releases up to 0.4.0 stored the snapshot's name here.
     pub id: String,
 }
 

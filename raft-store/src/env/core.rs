@@ -12,27 +12,28 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::{Notify, oneshot};
 
-/// A synchronous state machine that a driver steps.
+/// A background worker, written as a synchronous state machine. A driver (a thread, or a task in the simulation) calls
+/// `step` repeatedly.
 pub trait Core: Send + 'static {
     /// Does one bounded piece of work.
     ///
-    /// A step ends wherever a crash would matter. A core writes and syncs in separate steps, so that the simulation can
-    /// crash between them.
+    /// A step ends wherever a crash would matter. A worker writes and syncs in separate steps, so that the simulation
+    /// can crash between them.
     fn step(&mut self) -> Next;
 }
 
-/// When a core wants its next step.
+/// When a background worker wants its next step to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Next {
-    /// Another step at once.
+    /// Run the next step at once.
     Again,
-    /// After a wakeup, or after the timeout if one is given.
+    /// Run the next step after a wakeup, or after the timeout if one is given.
     Wait(Option<Duration>),
-    /// No further step.
+    /// Run no further step: the worker has finished.
     Stop,
 }
 
-/// Wakes a core. A wakeup during a step is remembered until the core next waits.
+/// Wakes a background worker. A wakeup during a step is remembered until the worker next waits.
 #[derive(Clone, Default)]
 pub struct Wakeup(Arc<WakeupInner>);
 
@@ -44,12 +45,12 @@ struct WakeupInner {
 }
 
 impl Wakeup {
-    /// Creates one with no wakeup pending.
+    /// Creates a `Wakeup` with no wakeup pending.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Wakes the core, now or as soon as it waits.
+    /// Wakes the worker, now or as soon as it waits.
     pub fn wake(&self) {
         let mut woken = self.0.woken.lock();
         if !*woken {
@@ -59,7 +60,7 @@ impl Wakeup {
         }
     }
 
-    /// Blocks the thread until a wakeup, at most `limit`.
+    /// Blocks the thread until a wakeup arrives or `limit` has passed.
     pub(super) fn wait_blocking(&self, limit: Option<Duration>) {
         let mut woken = self.0.woken.lock();
         match limit {
@@ -72,7 +73,7 @@ impl Wakeup {
         *woken = false;
     }
 
-    /// Waits in a task until a wakeup, at most `limit`.
+    /// Waits asynchronously until a wakeup arrives or `limit` has passed.
     pub(super) async fn wait_async(&self, limit: Option<Duration>) {
         let woken = async {
             while !*self.0.woken.lock() {
@@ -80,7 +81,7 @@ impl Wakeup {
             }
         };
         match limit {
-            // After a timeout or a late wake-up, the core checks for work anyway.
+            // Ignore whether the wait timed out: the worker checks for work in either case.
             Some(limit) => drop(tokio::time::timeout(limit, woken).await),
             None => woken.await,
         }
@@ -94,7 +95,7 @@ impl fmt::Debug for Wakeup {
     }
 }
 
-/// Creates both ends of a core's inbox. The core is woken for each message, and when the last sender is dropped.
+/// Creates both ends of a worker's inbox. The worker is woken for each message, and when the last sender is dropped.
 pub fn inbox<T>(wakeup: Wakeup) -> (InboxSender<T>, Inbox<T>) {
     let queue = Arc::new(InboxQueue {
         items: Mutex::new(Some(VecDeque::new())),
@@ -108,7 +109,7 @@ pub fn inbox<T>(wakeup: Wakeup) -> (InboxSender<T>, Inbox<T>) {
 }
 
 struct InboxQueue<T> {
-    /// `None` once the inbox is gone.
+    /// The queued messages; `None` once the receiving `Inbox` is dropped.
     items: Mutex<Option<VecDeque<T>>>,
     closed: AtomicBool,
     wakeup: Wakeup,
@@ -127,16 +128,16 @@ impl<T> Drop for InboxSenderGuard<T> {
 pub struct InboxSender<T>(Arc<InboxSenderGuard<T>>);
 
 impl<T> InboxSender<T> {
-    /// Queues a message and wakes the core. If the core is gone, the message is dropped together with its reply
+    /// Queues a message and wakes the worker. If the worker is gone, the message is dropped together with its reply
     /// channel.
     ///
-    /// The queue is bounded by its users: each awaits its reply or has its own limit.
+    /// The queue has no limit of its own. It stays bounded because each sender awaits its reply or has its own limit.
     pub fn send(&self, message: T) {
         self.send_lazy(message);
         self.0.0.wakeup.wake();
     }
 
-    /// Queues a message without waking the core.
+    /// Queues a message without waking the worker.
     pub fn send_lazy(&self, message: T) {
         if let Some(items) = &mut *self.0.0.items.lock() {
             items.push_back(message);
@@ -165,7 +166,7 @@ impl<T> Inbox<T> {
         self.0.items.lock().as_mut().map_or_default(std::mem::take)
     }
 
-    /// The oldest message.
+    /// Removes and returns the oldest queued message.
     pub fn pop(&self) -> Option<T> {
         self.0.items.lock().as_mut()?.pop_front()
     }
@@ -183,7 +184,7 @@ impl<T> Inbox<T> {
 
 impl<T> Drop for Inbox<T> {
     fn drop(&mut self) {
-        // Outside the lock: dropping a message may run code that posts another.
+        // Drop the remaining messages outside the lock, because dropping a message may run code that sends another.
         let left = self.0.items.lock().take();
         drop(left);
     }
@@ -195,7 +196,7 @@ impl<T> fmt::Debug for Inbox<T> {
     }
 }
 
-/// A handle for waiting until a core has stopped.
+/// A handle for waiting until a background worker has stopped.
 #[derive(Debug)]
 pub struct CoreHandle {
     name: &'static str,
@@ -203,20 +204,20 @@ pub struct CoreHandle {
 }
 
 impl CoreHandle {
-    /// The handle, and the sender that the driver drops when the core is gone.
+    /// Creates the handle, and the sender that the driver drops when the worker is gone.
     pub(super) fn new(name: &'static str) -> (Self, oneshot::Sender<()>) {
         let (sender, stopped) = oneshot::channel();
         (Self { name, stopped }, sender)
     }
 
-    /// The core's name.
+    /// The worker's name.
     pub fn name(&self) -> &'static str {
         self.name
     }
 
-    /// Waits until the core has stopped and been dropped.
+    /// Waits until the worker has stopped and been dropped.
     pub async fn stopped(self) {
-        // The driver only ever drops the sender; either way the core is gone.
+        // Ignore the result: the driver never sends, and signals the worker's end by dropping the sender.
         drop(self.stopped.await);
     }
 }

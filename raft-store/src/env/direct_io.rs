@@ -13,11 +13,11 @@ use rustix::io::Errno;
 
 use crate::zeros::resize_with_zeros;
 
-/// The alignment of offsets and sizes, which nearly all disks accept.
+/// The alignment of the offset and size of a direct write. Nearly all disks accept 512 bytes.
 const SECTOR_BYTES: u64 = 512;
-/// The alignment of the source buffer.
+/// The memory alignment of the buffer that a direct write is made from.
 const BUFFER_ALIGNMENT_BYTES: usize = 4_096;
-/// Larger writes use the page cache, so that the aligned buffer stays small.
+/// Maximum size of a direct write. Larger writes use the page cache, so that the aligned buffer stays small.
 const DIRECT_WRITE_BYTES_MAX: usize = 512 << 10;
 
 /// The direct I/O state of a file.
@@ -34,7 +34,8 @@ pub(super) enum DirectIo {
 }
 
 impl DirectIo {
-    /// Writes all of `bytes` directly. Returns false if that is impossible, and the caller must use a buffered write.
+    /// Writes all of `bytes` with direct I/O. Returns false if that is impossible, in which case the caller must use a
+    /// buffered write.
     pub(super) fn try_write(&mut self, file: &File, offset: u64, bytes: &[u8]) -> io::Result<bool> {
         let is_aligned = offset.is_multiple_of(SECTOR_BYTES)
             && (bytes.len() as u64).is_multiple_of(SECTOR_BYTES);
@@ -60,7 +61,8 @@ impl DirectIo {
     }
 }
 
-/// Opens the file a second time, since `O_DIRECT` applies per open file and reads are not aligned.
+/// Opens the file a second time, with `O_DIRECT`. The flag applies to all I/O through a descriptor, and reads still
+/// need the first descriptor because they are not aligned.
 fn reopen_for_direct_io(file: &File) -> io::Result<File> {
     let flags = i32::try_from(OFlags::DIRECT.bits()).map_err(io::Error::other)?;
     File::options()

@@ -5,8 +5,8 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// A file system. Errors are those of the operating system. Callers distinguish `NotFound`, since a missing file is not
-/// an unreadable one.
+/// A file system, real or simulated. Its methods return the operating system's errors. Callers check for `NotFound`, to
+/// tell a missing file from an unreadable file.
 pub trait Fs: Send + Sync + fmt::Debug + 'static {
     /// Creates an empty file for reading and writing, or fails with `AlreadyExists`.
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>>;
@@ -67,7 +67,7 @@ pub trait File: Send + Sync + fmt::Debug + 'static {
     /// Truncates or extends the file; new bytes read as zero.
     fn set_len(&self, size: u64) -> io::Result<()>;
 
-    /// Size in bytes.
+    /// The file's size in bytes.
     fn size(&self) -> io::Result<u64>;
 
     /// Advises the kernel to drop the file's data from the page cache.
@@ -100,7 +100,7 @@ pub trait File: Send + Sync + fmt::Debug + 'static {
 /// Replaces a file atomically: after a crash it has either the old or the new contents.
 ///
 /// # Errors
-/// Those of the operating system; the old file is then still there.
+/// An I/O error. The file then still has either its old or its new contents.
 pub fn write_durably(fs: &dyn Fs, dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let temporary = dir.join(format!("{name}.tmp"));
     if fs.exists(&temporary)? {
@@ -113,7 +113,7 @@ pub fn write_durably(fs: &dyn Fs, dir: &Path, name: &str, bytes: &[u8]) -> io::R
     fs.sync_dir(dir)
 }
 
-/// Holds a lock until it is dropped.
+/// A guard that holds a data directory's lock until it is dropped.
 pub struct DirectoryLock(#[expect(dead_code, reason = "held for its drop")] Box<dyn Send + Sync>);
 
 impl DirectoryLock {

@@ -28,7 +28,7 @@ pub use self::fs::{DirectoryLock, File, Fs, write_durably};
 pub use self::real::RealEnv;
 pub(crate) use self::real::{free_bytes, system_random_u64};
 
-/// The environment: clocks, randomness, files and the execution of cores.
+/// The operating system's services that a node uses: clocks, randomness, files and the execution of background workers.
 pub trait Env: Send + Sync + fmt::Debug + 'static {
     /// Time since some fixed moment of this process; never goes backwards.
     fn monotonic(&self) -> Duration;
@@ -36,10 +36,10 @@ pub trait Env: Send + Sync + fmt::Debug + 'static {
     /// Wall time in milliseconds since the Unix epoch; may jump either way.
     fn wall_ms(&self) -> u64;
 
-    /// Random bits, unpredictable in production.
+    /// Returns 64 random bits, which are unpredictable in production.
     fn random_u64(&self) -> u64;
 
-    /// Random bits, unpredictable in production.
+    /// Returns 128 random bits, which are unpredictable in production.
     fn random_u128(&self) -> u128 {
         u128::from(self.random_u64()) << 64 | u128::from(self.random_u64())
     }
@@ -47,7 +47,7 @@ pub trait Env: Send + Sync + fmt::Debug + 'static {
     /// The file system.
     fn fs(&self) -> Arc<dyn Fs>;
 
-    /// Runs a core until it stops: on a thread in production, in a task in the simulation.
+    /// Runs a background worker until it stops: on a thread in production, in a task in the simulation.
     ///
     /// # Errors
     /// The operating system refused the thread.

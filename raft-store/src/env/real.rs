@@ -47,7 +47,8 @@ impl Env for RealEnv {
         reason = "this is the clock that all other code must use"
     )]
     fn wall_ms(&self) -> u64 {
-        // A clock before 1970 reads as 1970: wall time is for people, never for expiry.
+        // Report a clock before 1970 as 1970. Wall time is meant for people; claim leases and grace periods do not
+        // expire by it.
         let since_epoch = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
@@ -118,7 +119,8 @@ impl Fs for RealFs {
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         let mut folder = std::fs::DirBuilder::new();
         folder.recursive(true);
-        // Read access to the data amounts to the permissions of all tenants.
+        // Only the owner may access the directory, because reading the data amounts to having the permissions of all
+        // tenants.
         #[cfg(unix)]
         std::os::unix::fs::DirBuilderExt::mode(&mut folder, 0o700);
         folder.create(path)
@@ -224,7 +226,8 @@ impl File for RealFile {
         use rustix::fs::FallocateFlags;
         match rustix::fs::fallocate(&self.file, FallocateFlags::empty(), 0, size) {
             Ok(()) => Ok(()),
-            // A file system without the call: the file grows as it is written instead.
+            // The file system does not support `fallocate`. Only set the file's length, and let the writes allocate the
+            // space.
             Err(rustix::io::Errno::OPNOTSUPP) => {
                 if self.size()? < size {
                     self.file.set_len(size)?;
@@ -241,7 +244,7 @@ impl File for RealFile {
 
     #[cfg(target_os = "linux")]
     fn drop_page_cache(&self) {
-        // This is only advice; if it fails, the cache stays as it was.
+        // Ignore a failure: the call is only advice, and the cache then stays as it was.
         rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed).ok();
     }
 

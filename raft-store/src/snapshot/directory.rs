@@ -17,7 +17,7 @@ use crate::types::{Snapshot, SnapshotMeta};
 const TEMP_FILE_SUFFIX: &str = ".tmp";
 /// The suffix of files that failed verification.
 const DAMAGED_FILE_SUFFIX: &str = ".damaged";
-/// Maximum number of such files that are kept.
+/// Maximum number of damaged snapshot files that are kept.
 const DAMAGED_FILES_MAX: usize = 2;
 
 /// The current snapshot.
@@ -26,25 +26,25 @@ pub(crate) struct CurrentSnapshot {
     pub(crate) meta: SnapshotMeta,
     pub(crate) file: SnapshotFile,
     pub(crate) size: u64,
-    /// It came from another node.
+    /// Whether the snapshot came from another node.
     pub(crate) received: bool,
-    /// It was damaged after it was written.
+    /// Whether the snapshot was found or suspected to be damaged after it was written.
     pub(crate) damaged: bool,
 }
 
 /// The next step in making a file the current snapshot.
 #[derive(Debug, Default)]
 pub(crate) enum SnapshotCommitStep {
-    /// First, sync its contents.
+    /// Step 1: sync the file's contents.
     #[default]
     Sync,
-    /// Then rename it.
+    /// Step 2: rename the file to its final name.
     Rename,
-    /// Then sync the directory.
+    /// Step 3: sync the directory, which makes the rename durable.
     SyncDirectory(CurrentSnapshot),
 }
 
-/// The directory.
+/// The directory of snapshot files, which tracks the current snapshot.
 pub(crate) struct SnapshotDirectory {
     env: Arc<dyn Env>,
     fs: Arc<dyn Fs>,
@@ -53,14 +53,14 @@ pub(crate) struct SnapshotDirectory {
 }
 
 impl SnapshotDirectory {
-    /// Opens the directory, creating it if necessary. The newest valid snapshot becomes current, other valid ones are
-    /// removed, and corrupt ones are moved aside.
+    /// Opens the directory, creating it if necessary. The newest valid snapshot becomes current. Newer snapshots that
+    /// are corrupt are moved aside, and older snapshots are removed.
     pub(crate) fn open(env: &Arc<dyn Env>, dir: PathBuf) -> Result<Self, SnapshotError> {
         let fs = env.fs();
         let listed = fs
             .create_dir_all(&dir)
             .and_then(|()| dir.parent().map_or(Ok(()), |above| fs.sync_dir(above)))
-            // A rename just before a process crash may not be durable yet.
+            // Sync the directory, because a rename just before a process crash may not be durable yet.
             .and_then(|()| fs.sync_dir(&dir))
             .and_then(|()| fs.list(&dir));
         let names = listed.map_err(io_error("listing", &dir))?;
@@ -70,7 +70,8 @@ impl SnapshotDirectory {
             dir,
             current: Mutex::new(None),
         };
-        // Names begin with the index, so that the newest comes last.
+        // Go through the names in reverse to see the newest snapshot first: they are sorted, and begin with the log
+        // index.
         let mut newest = None;
         for name in names.iter().rev() {
             let path = opened.dir.join(name);
@@ -131,7 +132,8 @@ impl SnapshotDirectory {
         Ok(path)
     }
 
-    /// Copies a file of another directory into a new one of this.
+    /// Copies a snapshot file from another directory into a temporary file in this directory. A file that is already
+    /// here is returned unchanged.
     pub(crate) fn copy_from_other_dir(
         &self,
         foreign: SnapshotFile,
@@ -155,8 +157,9 @@ impl SnapshotDirectory {
         copy().map_err(io_error("copying", foreign.path()))
     }
 
-    /// Performs the next step of committing a complete file: sync, rename, sync the directory. Finally returns the
-    /// current snapshot, which is this file or a newer one.
+    /// Performs the next step of making a complete file the current snapshot: sync, rename, sync the directory. Returns
+    /// `None` while steps remain, and then the current snapshot, which is this file unless an existing snapshot takes
+    /// precedence.
     pub(crate) fn step_snapshot_commit(
         &self,
         commit_step: &mut SnapshotCommitStep,
@@ -190,7 +193,7 @@ impl SnapshotDirectory {
                     None => Ok(()),
                 };
                 if let Err(error) = cleared {
-                    // The new snapshot is current regardless, and the next start removes the leftovers.
+                    // Only warn: the new snapshot is current regardless, and the next start removes the old file.
                     tracing::warn!(error = %format_error_chain(&error), "an old snapshot could not be removed");
                 }
                 Ok(Some(named.clone()))
@@ -198,8 +201,9 @@ impl SnapshotDirectory {
         }
     }
 
-    /// The current snapshot, if it is valid and takes precedence over the given one: it covers more, or it was received
-    /// and the other was built locally and covers no more.
+    /// Returns the current snapshot if it should stay instead of the new snapshot that `meta` describes. An undamaged
+    /// current snapshot stays if it covers more of the log, or if it covers as much and was received while the new
+    /// snapshot was built locally.
     fn current_if_supersedes(
         &self,
         meta: &SnapshotMeta,
@@ -252,8 +256,8 @@ impl SnapshotDirectory {
         false
     }
 
-    /// Marks the current snapshot as damaged. Any later snapshot replaces it, and it no longer justifies a state ahead
-    /// of the log.
+    /// Marks the current snapshot as damaged. The next snapshot then replaces it even if that covers less of the log,
+    /// and `purge_due` proposes no purge meanwhile.
     pub(crate) fn mark_current_damaged(&self) {
         if let Some(current) = &mut *self.current.lock() {
             current.damaged = true;

@@ -16,12 +16,12 @@ use crate::env::{File, Fs};
 pub struct SnapshotFile {
     path: PathBuf,
     file: Arc<dyn File>,
-    /// Removes the file on drop, unless it has been renamed.
+    /// The guard that removes a temporary file on drop, unless the file has been renamed. `None` for a complete file.
     temporary: Option<Arc<TempFileGuard>>,
 }
 
 impl SnapshotFile {
-    /// A file that is complete.
+    /// Wraps a complete snapshot file, which is not removed on drop.
     pub(crate) fn new_complete(path: PathBuf, file: Arc<dyn File>) -> Self {
         Self {
             path,
@@ -30,7 +30,7 @@ impl SnapshotFile {
         }
     }
 
-    /// A temporary file that is still being written.
+    /// Wraps a temporary file that is still being written, and is removed when its last handle is dropped.
     pub(super) fn new_temporary(path: PathBuf, file: Arc<dyn File>, fs: Arc<dyn Fs>) -> Self {
         let temporary = TempFileGuard {
             fs,
@@ -44,7 +44,7 @@ impl SnapshotFile {
         }
     }
 
-    /// Size in bytes, as far as it is written.
+    /// The file's current size in bytes.
     ///
     /// # Errors
     /// An I/O error.
@@ -68,7 +68,7 @@ impl SnapshotFile {
         self.file.write_at(offset, bytes)
     }
 
-    /// Where the file is or was.
+    /// The path at which the file was opened. The file may have been renamed or removed since.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -86,7 +86,7 @@ impl SnapshotFile {
         self.temporary.is_none()
     }
 
-    /// Keeps the file, now that it has its final name.
+    /// Keeps the file from being removed on drop. Call this once the file has its final name.
     pub(super) fn disable_delete_on_drop(&self) {
         if let Some(temporary) = &self.temporary {
             temporary.keep_on_drop.store(true, Ordering::Relaxed);
@@ -106,7 +106,7 @@ impl Drop for TempFileGuard {
             return;
         }
         if let Err(error) = self.fs.remove(&self.path) {
-            // It is removed at the next start.
+            // Only log the failure: the next start removes leftover temporary files.
             tracing::debug!(path = %self.path.display(), %error, "an unfinished snapshot could not be removed");
         }
     }

@@ -31,19 +31,19 @@ const COMPRESSION_SIGNATURES: [(&[u8], &str, &str); 6] = [
     (b"\x04\x22\x4d\x18", "lz4", "lz4 -d"),
     (b"PK\x03\x04", "zip", "unzip"),
 ];
-/// The end marker, which replaces a page size after the last page.
+/// The marker that follows the last page, in the place where the next page's size would be.
 const END_OF_PAGES_MARKER: u32 = u32::MAX;
-/// How much is read at once.
+/// The minimum number of bytes that one read requests from a snapshot file.
 const READ_CHUNK_BYTES: usize = 1 << 20;
 
 /// The cluster and the age of a snapshot or backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotSummary {
-    /// Its cluster, unless that had not formed.
+    /// The id of the cluster that the snapshot is from; `None` if the cluster had not formed yet.
     pub cluster_id: Option<u128>,
-    /// The index of its last entry.
+    /// The index of the last log entry in the snapshot.
     pub last_index: u64,
-    /// The wall time of that entry.
+    /// The wall time of the snapshot's last entry, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
 }
 
@@ -51,11 +51,12 @@ pub struct SnapshotSummary {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HeaderRecord {
     pub(super) meta: SnapshotMetaRecord,
-    /// The first entry at which the state's revision was reached.
+    /// The index and digest of the log entry that first reached the state's revision; `None` if that entry is unknown.
     pub(super) mark: Option<DigestMark>,
     /// Digest of the state.
     pub(super) digest: u128,
-    /// Only in a backup that was made from a continuous one.
+    /// Up to what time the state has every acknowledged write. `None` unless the file is a backup that was made from a
+    /// continuous backup.
     #[serde(with = "allocator::versioned::v7")]
     pub(super) completeness: Option<Completeness>,
 }
@@ -69,13 +70,13 @@ impl Record for HeaderRecord {
 #[derive(Debug, Clone)]
 pub(crate) struct SnapshotEncoder {
     pages: u64,
-    /// The checksum of the bytes taken so far.
+    /// The checksum of the encoded bytes that the caller has taken so far.
     checksum: u32,
     buffer: Vec<u8>,
 }
 
 impl SnapshotEncoder {
-    /// Encodes the header.
+    /// Starts a snapshot by encoding its magic bytes and header.
     pub(crate) fn begin(
         meta: &SnapshotMeta,
         mark: Option<DigestMark>,
@@ -110,13 +111,14 @@ impl SnapshotEncoder {
         self.buffer.len()
     }
 
-    /// Takes those bytes.
+    /// Removes and returns the bytes that were encoded since the last call.
     pub(crate) fn take_encoded_bytes(&mut self) -> Vec<u8> {
         self.checksum = crc32c::crc32c_append(self.checksum, &self.buffer);
         std::mem::take(&mut self.buffer)
     }
 
-    /// Takes those bytes, followed by the end of the snapshot.
+    /// Returns the remaining encoded bytes, followed by the snapshot's trailer: the end marker, the page count and the
+    /// checksum.
     pub(crate) fn finish(&mut self) -> Vec<u8> {
         self.buffer
             .extend_from_slice(&END_OF_PAGES_MARKER.to_le_bytes());
@@ -143,7 +145,7 @@ pub(crate) struct SnapshotWriter {
 }
 
 impl SnapshotWriter {
-    /// Begins an empty file.
+    /// Starts a snapshot in an empty file by writing its header.
     pub(crate) fn begin(
         file: Arc<dyn File>,
         meta: &SnapshotMeta,
@@ -174,18 +176,18 @@ impl SnapshotWriter {
         )
     }
 
-    /// Bytes that are in the file.
+    /// The number of bytes written to the file so far.
     pub(crate) fn written_bytes(&self) -> u64 {
         self.offset
     }
 
-    /// Bytes that wait for the next flush.
+    /// The number of encoded bytes that the next flush will write.
     pub(crate) fn buffered_bytes(&self) -> usize {
         self.encoder.buffered_bytes()
     }
 
-    /// Writes and syncs the buffered bytes. One large sync at the end would delay the log's syncs, and thus every
-    /// write.
+    /// Writes and syncs the buffered bytes. Each flush syncs, because one large sync at the end would delay the log's
+    /// syncs, and thus every client's write.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
         let bytes = self.encoder.take_encoded_bytes();
         self.write_and_sync(&bytes)
@@ -205,7 +207,7 @@ impl SnapshotWriter {
     }
 }
 
-/// Extrapolates the size of `pages` pages to include `more` further ones.
+/// Estimates the total size of `pages + more` pages, given that the first `pages` pages take `bytes`.
 pub(crate) fn extrapolate_size(bytes: u64, pages: u64, more: usize) -> u64 {
     bytes + bytes / pages.max(1) * more as u64
 }
@@ -232,7 +234,7 @@ impl<'a> SnapshotReader<'a> {
         }
     }
 
-    /// The next `size` bytes.
+    /// Reads the next `size` bytes, and adds them to the checksum.
     fn read_bytes(&mut self, size: usize) -> Result<&[u8], SnapshotError> {
         if self.buffer.len() - self.start < size {
             self.buffer.drain(..self.start);
@@ -288,7 +290,8 @@ impl<'a> SnapshotReader<'a> {
         record.map_err(|source| self.decode_error(source))
     }
 
-    /// The next page's bytes; `None` after the last, when count and checksum are right.
+    /// Reads the next encoded page. After the last page, verifies the file's page count and checksum, and returns
+    /// `None`.
     fn read_page(&mut self, pages_before: u64) -> Result<Option<&[u8]>, SnapshotError> {
         let size = self.read_u32()?;
         if size == END_OF_PAGES_MARKER {
@@ -364,7 +367,8 @@ pub(crate) fn read_summary(snapshot: &SnapshotFile) -> Result<SnapshotSummary, S
     })
 }
 
-/// How far a backup reaches, according to its header.
+/// Reads from a backup's header up to what time its state has every acknowledged write. Returns `None` unless the
+/// backup was made from a continuous backup.
 pub(crate) fn read_completeness(
     snapshot: &SnapshotFile,
 ) -> Result<Option<Completeness>, SnapshotError> {
@@ -390,7 +394,8 @@ pub(crate) fn load_snapshot_file(
         }
         Ok(())
     });
-    // Reading ends at its first error, so a page that cannot be decoded comes earlier in the file.
+    // Report a decoding error before a read error. Reading stops at its first error, so a page that cannot be decoded
+    // comes earlier in the file.
     let pages = pages.map_err(|error| match error {
         PageError::Record(source) => reading.decode_error(source),
         PageError::WrongKey(_) => reading.corruption_error("a page has the wrong key"),
@@ -422,7 +427,7 @@ impl SnapshotFile {
     /// Verifies the whole file without building a state.
     ///
     /// # Errors
-    /// It cannot be read, or is not a whole snapshot.
+    /// The file cannot be read, or is not a whole snapshot.
     pub fn verify(&self) -> Result<SnapshotMeta, SnapshotError> {
         verify_snapshot_file(self).map(|header| header.meta.into())
     }

@@ -29,12 +29,12 @@ use crate::codec::DecodeError;
 /// Why a snapshot cannot be read, written or installed.
 #[derive(Debug, Error)]
 pub enum SnapshotError {
-    /// The operating system failed.
+    /// A file operation failed.
     #[error("{action} the snapshot {} failed", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed, such as "writing".
         action: &'static str,
-        /// On what.
+        /// The path of the file or directory on which the operation failed.
         path: PathBuf,
         /// The operating system's error.
         #[source]
@@ -43,57 +43,57 @@ pub enum SnapshotError {
     /// There is not enough disk space. The partial file was removed.
     #[error("the snapshot {} needs {bytes} more bytes, and {free} are free", path.display())]
     DiskFull {
-        /// The file.
+        /// The path of the snapshot file.
         path: PathBuf,
-        /// The bytes still needed.
+        /// The estimated bytes that were still to be written.
         bytes: u64,
-        /// The free space.
+        /// The free disk space in bytes.
         free: u64,
     },
     /// The file is truncated or corrupt.
     #[error("the snapshot {} is damaged: {problem}", path.display())]
     Damaged {
-        /// The file.
+        /// The path of the snapshot file.
         path: PathBuf,
-        /// What is wrong.
+        /// What is wrong with the file, such as "it is cut short".
         problem: &'static str,
     },
     /// The file was compressed after it was written.
     #[error("{} is compressed with {format}; unpack it first, with `{command}`", path.display())]
     Compressed {
-        /// The file.
+        /// The path of the compressed file.
         path: PathBuf,
         /// The compression format.
         format: &'static str,
-        /// The command that unpacks it.
+        /// The shell command that unpacks the file, such as `gzip -d`.
         command: &'static str,
     },
     /// A record in the file cannot be read.
     #[error("the snapshot {} has a record that cannot be read", path.display())]
     Record {
-        /// The file.
+        /// The path of the snapshot file.
         path: PathBuf,
-        /// Why.
+        /// Why the record cannot be decoded.
         #[source]
         source: DecodeError,
     },
     /// The pages cannot be loaded as a state.
     #[error("the pages of the snapshot {} are not a state", path.display())]
     State {
-        /// The file.
+        /// The path of the snapshot file.
         path: PathBuf,
-        /// Why.
+        /// Why the pages do not form a valid state.
         #[source]
         source: LoadError,
     },
-    /// The file is not the snapshot that it was announced to be.
+    /// The file's metadata differs from the metadata that its sender announced.
     #[error("the snapshot {} covers {found}, but {announced} was announced", path.display())]
     MetadataMismatch {
-        /// The file.
+        /// The path of the snapshot file.
         path: PathBuf,
-        /// What the file says.
+        /// The snapshot metadata in the file's header.
         found: String,
-        /// What was announced.
+        /// The snapshot metadata that the sender announced.
         announced: String,
     },
     /// The log does not continue from the end of the snapshot.

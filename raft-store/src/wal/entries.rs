@@ -17,7 +17,7 @@ use crate::types::{LogEntry, LogId, Vote};
 /// An entry's memory overhead in addition to its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 
-/// Where an entry's record is.
+/// The position and size of an entry's record in the log's segment files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct EntryDiskLocation {
     pub(super) position: Position,
@@ -27,7 +27,7 @@ pub(super) struct EntryDiskLocation {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct EntryIndexSlot {
     pub(super) id: LogId,
-    /// `None` until the writer has written it.
+    /// Where the entry is on disk; `None` until the log writer has written it.
     pub(super) location: Option<EntryDiskLocation>,
     /// The cumulative size of this entry and all before it.
     pub(super) end_bytes: u64,
@@ -45,7 +45,7 @@ pub(super) struct WalEntryIndex {
     pub(super) purged: Option<LogId>,
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
-    /// Open segments, to read what is not cached.
+    /// The open segment files by number, from which uncached entries are read.
     pub(super) segments: BTreeMap<u64, Arc<dyn File>>,
 }
 
@@ -60,7 +60,7 @@ pub(super) enum CachedOrDiskEntry {
     },
 }
 
-/// The size that is counted for an entry.
+/// The size at which an entry counts toward the cache and the log's size: its payload plus a fixed overhead.
 pub(super) fn accounted_entry_bytes(entry: &LogEntry) -> usize {
     ENTRY_OVERHEAD_BYTES
         + match &entry.payload {
@@ -82,7 +82,7 @@ impl WalEntryIndex {
         self.slots.back().map(|slot| slot.id).or(self.purged)
     }
 
-    /// The first entry.
+    /// The id of the log's first entry; `None` if the log has no entries.
     pub(super) fn first(&self) -> Option<LogId> {
         self.slots.front().map(|slot| slot.id)
     }
@@ -156,7 +156,8 @@ impl WalEntryIndex {
         }
     }
 
-    /// The existing entries in `start..end`, up to a total size of `limit`, but at least one.
+    /// Locates the log's entries with an index in `start..end`. Stops before their total size exceeds `limit` bytes,
+    /// but the first entry is returned even if it is larger.
     pub(super) fn locate_range(&self, start: u64, end: u64, limit: u64) -> Vec<CachedOrDiskEntry> {
         let from = self.slots.partition_point(|slot| slot.id.index < start);
         let before = if from == 0 {
@@ -190,7 +191,7 @@ impl WalEntryIndex {
         found
     }
 
-    /// The id of the entry at `index`, if it is there.
+    /// The id of the entry at `index`, if the log has that entry.
     pub(super) fn id_at(&self, index: u64) -> Option<LogId> {
         let position = self.slots.partition_point(|slot| slot.id.index < index);
         self.slots
@@ -199,7 +200,8 @@ impl WalEntryIndex {
             .filter(|id| id.index == index)
     }
 
-    /// Whether the log has the entry `id`, and has not written it before `end`.
+    /// Whether the entry `id` is in the log, but its record is either not written yet or at or after the position
+    /// `end`. If `end` is the synced position, true means that the entry still waits for a sync.
     pub(super) fn lacks_record_before(&self, id: LogId, end: Position) -> bool {
         let position = self.slots.partition_point(|slot| slot.id.index < id.index);
         self.slots
@@ -225,7 +227,7 @@ impl WalEntryIndex {
         self.cumulative_bytes() - before
     }
 
-    /// The last entry after which at least `keep` bytes remain, up to and including `upto`.
+    /// The last entry that can be purged while keeping at least `keep` bytes of the entries up to and including `upto`.
     pub(super) fn last_purgeable_id(&self, upto: LogId, keep: u64) -> Option<LogId> {
         let end = self
             .slots
@@ -239,7 +241,7 @@ impl WalEntryIndex {
         self.slots.get(position.checked_sub(1)?).map(|slot| slot.id)
     }
 
-    /// How many entries there are.
+    /// The number of entries in the log.
     pub(super) fn count(&self) -> usize {
         self.slots.len()
     }

@@ -13,17 +13,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec::{LogIdRecord, Record, VoteRecord};
 
-/// The alignment of groups, which is the unit that a disk writes atomically.
+/// The unit that a disk writes atomically. Each group of records is aligned to it.
 pub(super) const DISK_BLOCK_BYTES: u64 = 512;
-/// The same, as a size in memory.
+/// `DISK_BLOCK_BYTES` as a `usize`.
 const DISK_BLOCK_BYTES_USIZE: usize = 512;
-/// Bytes of a group before its records.
+/// The size of a group's header, which precedes its records.
 pub(super) const GROUP_HEADER_BYTES: usize = 64;
-/// Bytes of a record before its payload.
+/// The size of a record's header, which precedes its payload.
 pub(super) const RECORD_HEADER_BYTES: usize = 9;
-/// The format of segments.
+/// The format version that is written into each segment's header.
 pub(super) const SEGMENT_FORMAT_VERSION: u16 = 1;
-/// A group is closed when its records reach this size; one record may go above it.
+/// The size of its records at which a group is full. The last request that was added may take the group above this
+/// size.
 pub(super) const GROUP_BODY_BYTES_MAX: usize = 4 << 20;
 
 const SEGMENT_MAGIC: [u8; 8] = *b"IPAMwal\x01";
@@ -39,7 +40,7 @@ pub struct Position {
 }
 
 impl Position {
-    /// Before all segments.
+    /// A position before all segments.
     pub(super) const ZERO: Self = Self {
         segment: 0,
         offset: 0,
@@ -67,9 +68,9 @@ pub(super) struct SegmentHeader {
     pub(super) version: u16,
     pub(super) segment: u64,
     pub(super) owner: WalOwner,
-    /// The end of the previous segment's groups, which were all synced before this segment began.
+    /// The offset at which the previous segment's groups end. They were all synced before this segment began.
     pub(super) previous_end: u64,
-    /// The preallocated size of the file, which never shrinks.
+    /// The preallocated size of the segment's file. The file never shrinks.
     pub(super) capacity: u64,
 }
 
@@ -115,14 +116,14 @@ impl SegmentHeader {
     }
 }
 
-/// A group's header.
+/// The header of a group, which is the set of records that one write appends to the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct WalGroupHeader {
     /// Everything before this position was synced when the group was written.
     pub(super) synced_to: Position,
-    /// Bytes of the records.
+    /// The total size of the group's records in bytes.
     pub(super) body_size: u32,
-    /// How many records there are.
+    /// The number of records in the group.
     pub(super) records: u32,
     body_checksum: u32,
 }
@@ -148,7 +149,7 @@ impl WalGroupHeader {
         })
     }
 
-    /// Bytes of the whole group.
+    /// The size of the whole group in bytes, including its header and padding.
     pub(super) fn whole_group_size(&self) -> u64 {
         wal_group_size(self.body_size as usize)
     }
@@ -160,7 +161,7 @@ impl WalGroupHeader {
     }
 }
 
-/// Bytes of a group whose records take `body` bytes.
+/// The size of a group whose records take `body` bytes, including its header and padding.
 pub(super) fn wal_group_size(body: usize) -> u64 {
     ((GROUP_HEADER_BYTES + body) as u64).next_multiple_of(DISK_BLOCK_BYTES)
 }
@@ -168,7 +169,8 @@ pub(super) fn wal_group_size(body: usize) -> u64 {
 /// Builds a group. Records are added first, and its position is assigned last.
 #[derive(Debug)]
 pub(super) struct WalGroupBuilder {
-    /// Header, records with zero checksums, and later the padding.
+    /// The group's bytes: space for the header, then the records. `seal` fills in the header and the checksums, and
+    /// adds the padding.
     bytes: Vec<u8>,
     records: u32,
 }
@@ -207,12 +209,12 @@ impl WalGroupBuilder {
         self.bytes.len() - GROUP_HEADER_BYTES
     }
 
-    /// Bytes that the group will take.
+    /// The bytes that the group will take on disk, including its header and padding.
     pub(super) fn size(&self) -> u64 {
         wal_group_size(self.body_size())
     }
 
-    /// Assigns the group its position, and appends it to `target`.
+    /// Completes the group's header and checksums for the position `at`, and appends the padded group to `target`.
     pub(super) fn seal(mut self, at: Position, synced_to: Position, target: &mut Vec<u8>) {
         let body_size = self.body_size();
         let mut offset = GROUP_HEADER_BYTES;
@@ -247,7 +249,8 @@ impl WalGroupBuilder {
     }
 }
 
-/// The payload of the record at `at`, if the bytes are a whole record.
+/// Parses the record at the start of `bytes`, whose position in the log is `at`. Returns its kind and payload, or
+/// `None` if it is incomplete or fails its checksum.
 pub(super) fn parse_record(bytes: &[u8], at: Position) -> Option<(u8, &[u8])> {
     let size = RECORD_HEADER_BYTES.checked_add(u32_at_checked(bytes, 0)? as usize)?;
     let record = bytes.get(..size)?;
@@ -261,15 +264,15 @@ pub(super) fn parse_record(bytes: &[u8], at: Position) -> Option<(u8, &[u8])> {
 pub(super) enum WalRecordKind {
     /// The metadata that is still needed from earlier segments; the first record of each segment.
     Head = 1,
-    /// An entry.
+    /// A record with a Raft log entry.
     Entry = 2,
-    /// A vote.
+    /// A record with this node's Raft vote.
     Vote = 3,
-    /// The last committed id.
+    /// A record with the id of the last committed entry.
     Committed = 4,
-    /// Entries from an id on are removed.
+    /// A record that removes the entries from a given id on.
     Truncate = 5,
-    /// Entries up to an id are no longer needed.
+    /// A record that marks the entries up to a given id as no longer needed.
     Purge = 6,
 }
 
@@ -288,14 +291,15 @@ impl WalRecordKind {
     }
 }
 
-/// The metadata that is still needed from earlier segments.
+/// The first record of each segment. It repeats the metadata that is still needed from earlier segments, so that those
+/// can be deleted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HeadRecord {
-    /// The vote.
+    /// This node's latest Raft vote before this segment.
     pub(super) vote: Option<VoteRecord>,
-    /// The last committed id.
+    /// The id of the last committed entry before this segment.
     pub(super) committed: Option<LogIdRecord>,
-    /// The last purged id.
+    /// The id of the last entry that was purged before this segment.
     pub(super) purged: Option<LogIdRecord>,
     /// The last entry before this segment.
     pub(super) last: Option<LogIdRecord>,

@@ -54,7 +54,8 @@ pub struct WalOptions {
     pub segment_size: u64,
     /// Bytes of recent entries that are kept in memory.
     pub cache_size: usize,
-    /// The idle time after which an empty group is written to mark the log as synced.
+    /// How long the log must be idle before the writer appends an empty group, which records that all earlier data is
+    /// synced.
     pub idle: Duration,
     /// Time after which a sync counts as hanging.
     pub sync_timeout: Duration,
@@ -71,7 +72,7 @@ impl Default for WalOptions {
     }
 }
 
-/// Where a log is.
+/// A log's file system, directory and owner.
 #[derive(Debug, Clone)]
 pub(crate) struct WalLocation {
     pub(crate) fs: Arc<dyn Fs>,
@@ -103,12 +104,12 @@ fn parse_segment_number(name: &str) -> Option<u64> {
 /// Why a log cannot be opened.
 #[derive(Debug, Error)]
 pub enum WalError {
-    /// The operating system failed.
+    /// A file operation failed.
     #[error("{action} {} failed", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed, such as "writing".
         action: &'static str,
-        /// On what.
+        /// The path of the file or directory on which the operation failed.
         path: PathBuf,
         /// The operating system's error.
         #[source]
@@ -124,11 +125,11 @@ pub enum WalError {
     Damaged {
         /// The log's directory.
         dir: PathBuf,
-        /// The first bad byte's group.
+        /// The position of the damaged part of the log.
         at: Position,
-        /// What is wrong there.
+        /// What is wrong at the damaged position.
         problem: &'static str,
-        /// Up to where the log was synced.
+        /// The position up to which the log was known to be synced.
         synced_to: Position,
     },
     /// A segment in the middle of the log is missing.
@@ -136,35 +137,35 @@ pub enum WalError {
     SegmentMissing {
         /// The log's directory.
         dir: PathBuf,
-        /// The segment.
+        /// The number of the missing segment.
         missing: u64,
     },
     /// A segment belongs to another node or another data directory.
     #[error("the log segment {} is that of node {node}, instance {instance:032x}", path.display())]
     Foreign {
-        /// The segment.
+        /// The path of the segment file.
         path: PathBuf,
-        /// Its node.
+        /// The node id in the segment's header.
         node: u64,
-        /// Its data directory.
+        /// The instance id of the data directory that wrote the segment.
         instance: u128,
     },
     /// A segment was written in another format.
     #[error("the log segment {} has format {found}; this binary supports {}", path.display(), format::SEGMENT_FORMAT_VERSION)]
     Format {
-        /// The segment.
+        /// The path of the segment file.
         path: PathBuf,
-        /// Its format.
+        /// The format version in the segment's header.
         found: u16,
     },
-    /// A record that was written whole does not decode.
+    /// A record has a valid checksum, but cannot be decoded.
     #[error("the log {} has a record at segment {:016x}, offset {} that cannot be read", dir.display(), at.segment, at.offset)]
     Record {
         /// The log's directory.
         dir: PathBuf,
-        /// The record.
+        /// The record's position in the log.
         at: Position,
-        /// Why.
+        /// Why the record cannot be decoded.
         #[source]
         source: DecodeError,
     },
@@ -173,12 +174,12 @@ pub enum WalError {
     RecordKind {
         /// The log's directory.
         dir: PathBuf,
-        /// The record.
+        /// The record's position in the log.
         at: Position,
-        /// Its kind.
+        /// The record's kind byte.
         kind: u8,
     },
-    /// Entries are missing before the first.
+    /// Entries that were never purged are missing before the log's first segment.
     #[error("the log {} begins after entry {begins_after}, but was purged only up to {purged:?}", dir.display())]
     EntriesMissing {
         /// The log's directory.
@@ -191,7 +192,7 @@ pub enum WalError {
     /// Neither slot of the vote file can be read.
     #[error("neither copy of the vote in {} can be read", path.display())]
     VoteDamaged {
-        /// The file.
+        /// The path of the vote file.
         path: PathBuf,
     },
 }

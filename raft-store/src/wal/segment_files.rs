@@ -15,19 +15,19 @@ use super::WalLocation;
 use crate::checkpoint::FREE_BYTES_MIN;
 use crate::env::{Core, File, Inbox, Next};
 
-/// Pause after a failure.
+/// The delay before a failed or postponed preallocation, or a failed deletion, is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A request to the segment worker.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum SegmentRequest {
-    /// Preallocate this segment.
+    /// Preallocate the segment with this number.
     Prepare(u64),
-    /// Delete this segment. Sent in ascending order.
+    /// Delete the segment with this number. Deletions must be sent in ascending order.
     Delete(u64),
 }
 
-/// The preallocated segment, if it is ready.
+/// Creates and deletes segment files, and holds the preallocated next segment until the log writer takes it.
 #[derive(Debug)]
 pub(super) struct SegmentPreallocator {
     wal: WalLocation,
@@ -39,7 +39,7 @@ pub(super) struct SegmentPreallocator {
 #[derive(Debug)]
 struct PreallocationState {
     ready: Option<(u64, Arc<dyn File>)>,
-    /// The highest number that the writer has taken.
+    /// The highest segment number that the log writer has taken.
     highest_taken: u64,
 }
 
@@ -56,13 +56,13 @@ impl SegmentPreallocator {
         }
     }
 
-    /// Why the next segment currently cannot be created.
+    /// Why the next segment currently cannot be created; `None` if there is no such problem.
     pub(super) fn preallocation_error(&self) -> Option<String> {
         self.problem.lock().clone()
     }
 
-    /// The file of segment `number`, at least `size` bytes long and with a durable name. Waits if the worker is
-    /// creating it.
+    /// Returns the file of segment `number` and its size, which is at least `size`. The file's name is durable. Waits
+    /// if the worker is preallocating the file, and creates it if the worker has not.
     pub(super) fn take(&self, number: u64, size: u64) -> io::Result<(Arc<dyn File>, u64)> {
         let mut state = self.state.lock();
         let size = size.max(self.size);
@@ -80,8 +80,9 @@ impl SegmentPreallocator {
         Ok((file, size))
     }
 
-    /// Preallocates the segment if necessary. Returns false to postpone it when disk space is short, since checkpoints
-    /// need that space before segments can be deleted. The writer creates the segment itself if it needs it sooner.
+    /// Preallocates segment `number` if necessary. Returns false without doing so if too little disk space would remain
+    /// for a checkpoint, which must be written before segments can be deleted. The log writer creates the segment
+    /// itself if it needs it sooner.
     fn preallocate(&self, number: u64) -> io::Result<bool> {
         let mut state = self.state.lock();
         if number <= state.highest_taken || state.ready.is_some() {
@@ -103,13 +104,13 @@ impl SegmentPreallocator {
         let WalLocation { fs, dir, .. } = &self.wal;
         let path = self.wal.segment_path(number);
         if fs.exists(&path)? {
-            // Left by an attempt that failed half way; nothing was written into it.
+            // Remove the file that an earlier attempt left when it failed halfway. Nothing was written into that file.
             fs.remove(&path)?;
         }
         let file = fs.create(&path)?;
         let made = file.allocate(size).and_then(|()| file.sync_all());
         if let Err(error) = made.and_then(|()| fs.sync_dir(dir)) {
-            // On a full disk, the failed allocation has taken the remaining space.
+            // Remove the file, because on a full disk the failed allocation has taken all remaining space.
             drop(file);
             if let Err(error) = fs.remove(&path) {
                 tracing::warn!(number, %error, "an incomplete log segment could not be removed");
@@ -121,11 +122,12 @@ impl SegmentPreallocator {
 
     fn delete(&self, number: u64) -> io::Result<()> {
         match self.wal.fs.remove(&self.wal.segment_path(number)) {
-            // Removed by the attempt before, whose sync failed.
+            // A missing file is fine: an earlier attempt removed it, and then failed to sync the directory.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             other => other?,
         }
-        // One by one: a later segment must not be gone while an earlier one is still there.
+        // Sync after each removal, so that a crash cannot leave an earlier segment in place while a later segment is
+        // gone.
         self.wal.fs.sync_dir(&self.wal.dir)
     }
 }
@@ -135,7 +137,7 @@ pub(super) struct SegmentFileWorker {
     inbox: Inbox<SegmentRequest>,
     preallocator: Arc<SegmentPreallocator>,
     prepare: Option<u64>,
-    /// In ascending order. A segment is deleted only after all earlier ones.
+    /// The numbers of the segments to delete, in ascending order. A segment is deleted only after all earlier segments.
     delete: VecDeque<u64>,
 }
 
@@ -152,7 +154,7 @@ impl SegmentFileWorker {
         }
     }
 
-    /// Preallocates the wanted segment. Returns false if it must be retried.
+    /// Preallocates the requested segment, if any. Returns false if the preallocation must be retried.
     fn try_preallocate(&mut self) -> bool {
         let Some(number) = self.prepare else {
             return true;
@@ -203,7 +205,7 @@ impl Core for SegmentFileWorker {
         let prepared = self.try_preallocate();
         let deleted = self.try_delete_queued();
         if self.inbox.is_closed() && self.inbox.is_empty() {
-            // The remaining segments are deleted after the next start.
+            // Stop even if deletions are still queued: those segments are deleted after the next start.
             Next::Stop
         } else {
             Next::Wait((!prepared || !deleted).then_some(RETRY_DELAY))

@@ -25,7 +25,8 @@ use crate::env::{Core, CoreHandle, Env, File, InboxSender, Wakeup, inbox};
 use crate::failure::{PanicReportingCore, StoreFailureChannel};
 use crate::types::{LogEntry, LogId, TypeConfig, Vote};
 
-/// Maximum bytes of entries that replication reads at once. Heartbeats wait behind them on the same connection.
+/// Maximum bytes of entries that replication reads at once. The limit is low because heartbeats wait behind the entries
+/// on the same connection.
 const REPLICATION_READ_BYTES_MAX: u64 = 1 << 20;
 
 /// The log: openraft's `RaftLogStorage`.
@@ -54,11 +55,11 @@ pub(crate) struct SharedLogState {
     preallocator: Arc<SegmentPreallocator>,
 }
 
-/// The log's workers.
+/// The handles of the log's background workers.
 #[derive(Debug)]
 pub(crate) struct LogWorkers(pub(crate) Vec<CoreHandle>);
 
-/// Starts the cores of a log that was recovered.
+/// Starts the writer, the segment worker and the watchdog of a recovered log.
 pub(crate) fn start_log_workers(
     env: &Arc<dyn Env>,
     wal: &WalLocation,
@@ -153,9 +154,9 @@ fn with_panic_reporting<C: Core>(
     Box::new(PanicReportingCore::new(name, failures.clone(), core))
 }
 
-/// Sizes and ids that determine when to snapshot and purge.
+/// Queries on the log, including the sizes and ids that determine when to snapshot and purge.
 impl SharedLogState {
-    /// The last entry, or the last purged one.
+    /// The id of the log's last entry or, if it has no entries, of the last purged entry.
     pub(crate) fn last_log_id(&self) -> Option<LogId> {
         self.entries.lock().last()
     }
@@ -165,23 +166,23 @@ impl SharedLogState {
         self.entries.lock().purged
     }
 
-    /// Whether the log has this very entry.
+    /// Whether the log has an entry with exactly this id: the same index, term and leader.
     pub(crate) fn has_entry(&self, id: LogId) -> bool {
         self.entries.lock().id_at(id.index) == Some(id)
     }
 
-    /// The last committed id that was saved.
+    /// The id of the last entry that openraft has saved as committed.
     pub(crate) fn committed(&self) -> Option<LogId> {
         self.entries.lock().committed
     }
 
-    /// Bytes of entries after `id`.
+    /// The total size of the entries after `id`, or of all entries if `id` is `None`.
     pub(crate) fn bytes_after(&self, id: Option<LogId>) -> u64 {
         self.entries.lock().bytes_after(id)
     }
 
-    /// The last entry such that at least `keep` bytes stay up to and including `upto`, and the bytes
-    /// of the entries up to it.
+    /// The last entry that can be purged while keeping at least `keep` bytes of the entries up to and including `upto`,
+    /// and the bytes that this purge would free.
     pub(crate) fn last_purgeable_id_and_bytes(
         &self,
         upto: LogId,
@@ -193,7 +194,7 @@ impl SharedLogState {
         Some((last, all.saturating_sub(entries.bytes_after(Some(last)))))
     }
 
-    /// Why the next segment currently cannot be created.
+    /// Why the next segment currently cannot be created; `None` if there is no such problem.
     pub(crate) fn preallocation_error(&self) -> Option<String> {
         self.preallocator.preallocation_error()
     }
@@ -203,7 +204,7 @@ impl SharedLogState {
         self.entries.lock().count()
     }
 
-    /// Waits until the entry `id` is synced, if the log has it.
+    /// Waits until the entry `id` is synced. Returns at once if the log does not have that entry.
     pub(crate) async fn wait_until_synced(&self, id: LogId) -> io::Result<()> {
         let mut synced = self.synced.clone();
         let is_synced = |end: &Position| !self.entries.lock().lacks_record_before(id, *end);
@@ -211,14 +212,16 @@ impl SharedLogState {
         reached.map(drop).map_err(|_| writer_stopped_error())
     }
 
-    /// The entries for one replication message, from `start` on; empty if that entry is missing.
+    /// Reads the entries for one replication message, from index `start` on. Returns no entries if the entry at `start`
+    /// is missing.
     fn read_for_replication(&self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
         let mut entries = self.read_entries(start, end, REPLICATION_READ_BYTES_MAX)?;
         if entries
             .first()
             .is_some_and(|first| first.log_id.index != start)
         {
-            // Purged in the meantime; others after it would leave a gap in the follower's log.
+            // The entry at `start` was purged in the meantime. Send nothing, because the later entries would leave a
+            // gap in the Raft follower's log.
             entries.clear();
         }
         Ok(entries)
@@ -231,7 +234,8 @@ impl SharedLogState {
         }
     }
 
-    /// Finds entries under the lock and reads those that are not in memory without it.
+    /// Reads the entries in `start..end`, up to about `limit` bytes. The lock is held only to locate the entries, not
+    /// while uncached entries are read from disk.
     pub(crate) fn read_entries(
         &self,
         start: u64,
@@ -289,8 +293,8 @@ impl LogStore {
         Arc::clone(&self.shared)
     }
 
-    /// Resets the log to start after `id`, the last entry of an installed snapshot. Its old entries are either in the
-    /// snapshot or conflict with it.
+    /// Resets the log to start after `id`, the last entry of an installed snapshot. The log's old entries are dropped,
+    /// because they are either in the snapshot or conflict with it.
     pub(crate) fn reset_after_snapshot(&self, id: LogId) {
         let mut entries = self.shared.entries.lock();
         if let Some(first) = entries.first() {
@@ -305,7 +309,7 @@ impl LogStore {
     }
 }
 
-/// The first index inside and the first outside of a range.
+/// Converts a range of indexes to an inclusive start and an exclusive end.
 fn half_open_bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let start = match range.start_bound() {
         Bound::Included(start) => *start,
@@ -365,7 +369,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         self.shared.require_no_failure()?;
         self.shared.entries.lock().committed = committed;
-        // This is not worth its own write, so it goes with the next one. After a restart the leader supplies the rest.
+        // Do not wake the writer: the committed id is not worth a write of its own, so it goes with the next write. If
+        // a crash loses it, the leader sends it again after the restart.
         self.writer
             .send_lazy(WalWriterRequest::Committed(committed));
         Ok(())
@@ -384,7 +389,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut entries: Vec<LogEntry> = entries.into_iter().collect();
         {
             let mut known = self.shared.entries.lock();
-            // Entries that a snapshot already covers need not be stored again.
+            // Skip the entries at or below the purged index, because a snapshot already covers them.
             let purged = known.purged.map(|id| id.index);
             entries.retain(|entry| Some(entry.log_id.index) > purged);
             for entry in &entries {
@@ -412,8 +417,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// openraft purges only what a built or installed snapshot covers. The purge still waits until the store has recorded
-    /// those entries as durable elsewhere, because a crash would otherwise lose them.
+    /// Purges the entries up to `log_id`. openraft purges only what a built or installed snapshot covers. This method
+    /// still waits until a durable snapshot or checkpoint includes the entries, because a crash after an earlier purge
+    /// would lose them.
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         let SharedLogState {
             durable, failures, ..

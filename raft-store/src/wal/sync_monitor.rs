@@ -21,7 +21,7 @@ impl SyncMonitor {
         }
     }
 
-    /// How long the current write or sync has been running.
+    /// How long the log's current write or sync has been running; zero if none is.
     pub fn in_progress_for(&self) -> Duration {
         let begun = self.clock.started_at();
         begun.map_or(Duration::ZERO, |begun| {

@@ -9,17 +9,17 @@ use super::format::Position;
 use crate::env::File;
 use crate::zeros::resize_with_zeros;
 
-/// Writes are padded with zeros to a multiple of this: 256 KiB.
+/// Small writes to the log are padded with zeros up to a file offset that is a multiple of this size.
 const PADDING_ALIGNMENT_BYTES: u64 = 256 << 10;
 
 pub(super) struct WalTail {
-    /// The last segment.
+    /// The file of the log's last segment.
     pub(super) file: Arc<dyn File>,
     pub(super) end: Position,
     pub(super) capacity: u64,
-    /// Everything before this is on disk.
+    /// The position up to which the log is synced.
     pub(super) synced: Position,
-    /// The end of the groups and padding written since the log was opened.
+    /// The offset in the last segment up to which groups or zero padding have been written since the log was opened.
     written_end: u64,
 }
 
@@ -54,8 +54,9 @@ impl WalTail {
     }
 }
 
-/// The end of the padding for a write of `size` bytes that ends at `end`. A large write gets none: padding would double
-/// it, and its own sync costs more than the metadata update.
+/// The offset at which the zero padding ends for a write of `size` bytes that ends at `end`. A large write gets no
+/// padding: padding would double the data written, and the write's own sync costs more than the metadata update that
+/// padding saves.
 fn padded_end_offset(end: u64, size: u64, capacity: u64) -> u64 {
     if size > PADDING_ALIGNMENT_BYTES / 4 {
         return end;

@@ -13,17 +13,17 @@ use crate::codec::{self, Record, VoteRecord};
 use crate::env::File;
 use crate::types::Vote;
 
-/// The distance between the slots, which puts them in different blocks of any disk.
+/// The distance between the file's two slots. It is large enough to put them in different blocks on any disk.
 const VOTE_SLOT_BYTES: usize = 4_096;
 const VOTE_FILE_MAGIC: [u8; 8] = *b"IPAMvot\x01";
-/// Bytes before the record: magic, checksum, size.
+/// The size of a slot's header: the magic bytes, and the checksum and size of the record that follows.
 const VOTE_SLOT_HEADER_BYTES: usize = 16;
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct SlotRecord {
     sequence: u64,
     vote: Option<VoteRecord>,
-    /// The log was synced up to this position.
+    /// With `synced_offset`, the position up to which the log was synced when this slot was written.
     synced_segment: u64,
     synced_offset: u64,
 }
@@ -33,13 +33,13 @@ impl Record for SlotRecord {
     const SIZE_MAX: usize = 128;
 }
 
-/// The open file.
+/// The open vote file, which holds a second copy of the Raft vote.
 #[derive(Debug)]
 pub(super) struct VoteFile {
     file: Arc<dyn File>,
     sequence: u64,
     pub(super) vote: Option<Vote>,
-    /// The log is synced up to this position.
+    /// The position up to which the log was synced when the newest slot was written.
     pub(super) synced_to: Position,
 }
 
@@ -96,8 +96,8 @@ impl VoteFile {
         })
     }
 
-    /// Rewrites and syncs both slots in turn, since the data that was read may not be on disk, and one slot may be
-    /// corrupt.
+    /// Rewrites and syncs both slots in turn. Recovery needs this because the data that it read may not be on disk yet,
+    /// and one slot may be corrupt.
     pub(super) fn rewrite_both_slots(
         &mut self,
         vote: Option<Vote>,

@@ -10,12 +10,13 @@ use crate::failure::{StoreFailure, StoreFailureChannel};
 /// The interval between checks.
 const WATCHDOG_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The start time of the writer's current sync.
+/// The start time of the log writer's current sync, in microseconds of the monotonic clock; 0 if no sync is running.
 #[derive(Debug, Default)]
 pub(super) struct SyncStartTime(AtomicU64);
 
 impl SyncStartTime {
-    /// 0 means no sync, so a sync that starts in the very first microsecond is recorded as one later.
+    /// Records that a sync starts at `now`. A time of 0 is stored as 1 microsecond, because 0 means that no sync is
+    /// running.
     pub(super) fn begin(&self, now: Duration) {
         let micros = u64::try_from(now.as_micros()).unwrap_or(u64::MAX).max(1);
         self.0.store(micros, Ordering::Relaxed);
@@ -38,7 +39,7 @@ fn nonzero_micros_to_duration(micros: u64) -> Option<Duration> {
 /// Checks the duration of the current sync once a second.
 pub(super) struct SyncWatchdog {
     env: Arc<dyn Env>,
-    /// Closed when the writer is gone, and with it the watchdog's task.
+    /// An inbox that never gets a message. It closes when the log writer is dropped, which stops the watchdog.
     writer: Inbox<!>,
     clock: Arc<SyncStartTime>,
     timeout: Duration,

@@ -41,7 +41,8 @@ pub(super) enum WalWriterRequest {
         done: oneshot::Sender<()>,
     },
     Committed(Option<LogId>),
-    /// Removes the entries from `from` on. `last` is the previous entry, or the last purged one.
+    /// Removes the entries from `from` on. `last` is the log's last entry afterwards or, if no entry remains, the last
+    /// purged entry.
     Truncate {
         from: LogId,
         last: Option<LogId>,
@@ -72,14 +73,15 @@ pub(super) struct WalWriter {
     tail: WalTail,
     vote_file: VoteFile,
     backlog: VecDeque<WalWriterRequest>,
-    /// The head record for a new segment, which reflects everything written so far.
+    /// The record with which a new segment would begin: the vote, and the last, committed and purged ids, as written so
+    /// far.
     head: HeadRecord,
     highest_in_segment: BTreeMap<u64, Option<u64>>,
     phase: GroupCommitPhase,
     last_write: Duration,
-    /// Whether the log ends with a synced empty group.
+    /// Whether the log ends with a synced empty group, which marks all earlier data as synced.
     is_idle: bool,
-    /// The segment whose successor has been requested for preallocation.
+    /// The number of the last segment whose successor the segment worker was asked to preallocate.
     preallocated_after: u64,
 }
 
@@ -96,13 +98,13 @@ struct SyncWaiters {
     votes: Vec<oneshot::Sender<()>>,
     vote: Option<Vote>,
     sync: bool,
-    /// Whether the group is the empty one that ends an idle log.
+    /// Whether the written group is the empty group that marks an idle log as synced.
     is_idle_marker: bool,
     entries: usize,
     bytes: u64,
 }
 
-/// Why nothing more can be written.
+/// The error that stops the log writer.
 enum WalWriteError {
     Io(&'static str, io::Error),
     Encode(EncodeError),
@@ -123,7 +125,7 @@ impl WalWriteError {
     }
 }
 
-/// A record's id and its offset within its group.
+/// An entry's log id, with the offset and size of its record within a group.
 struct RecordOffset {
     id: LogId,
     offset: u64,
@@ -131,7 +133,7 @@ struct RecordOffset {
 }
 
 impl WalWriter {
-    /// The recovered entries are already in `parts.entries`.
+    /// Creates a writer that continues a recovered log. `dependencies.entries` must already hold the recovered entries.
     pub(super) fn new(dependencies: WalWriterDependencies, recovered: RecoveredTail) -> Self {
         let RecoveredTail {
             vote_file,
@@ -187,7 +189,8 @@ impl WalWriter {
         waiting.entries = placed.len();
         waiting.bytes = group.size();
         self.is_idle = false;
-        // A write that nobody waits for does not restart the idle timer.
+        // Restart the idle timer only if this group will be synced. Otherwise a series of unsynced writes would keep
+        // postponing the idle sync.
         if waiting.sync {
             self.last_write = self.dependencies.env.monotonic();
         }
@@ -291,7 +294,8 @@ impl WalWriter {
         Ok(())
     }
 
-    /// Appends a group, in a new segment if it does not fit. `before` is the head record for that segment.
+    /// Appends a group to the log, in a new segment if it does not fit into the current segment. `before` is the head
+    /// record with which such a new segment begins.
     fn write_group(
         &mut self,
         group: WalGroupBuilder,
@@ -305,7 +309,8 @@ impl WalWriter {
             let mut bytes = Vec::with_capacity(usize::try_from(size).unwrap_or(0));
             group.seal(at, self.tail.synced, &mut bytes);
             self.tail.pad(at.offset, &mut bytes);
-            // A write can hang like a sync. If the group is synced, the same timer covers the sync too.
+            // Start the watchdog's timer, because a write can hang like a sync. The timer keeps running if a sync of
+            // the group follows.
             self.dependencies
                 .sync_clock
                 .begin(self.dependencies.env.monotonic());
@@ -342,7 +347,8 @@ impl WalWriter {
         group: WalGroupBuilder,
         before: &HeadRecord,
     ) -> Result<Position, WalWriteError> {
-        // Creating a segment also syncs, if it was not preallocated.
+        // Start the watchdog's timer, because creating a segment that was not preallocated includes a sync, which can
+        // hang.
         self.dependencies
             .sync_clock
             .begin(self.dependencies.env.monotonic());
@@ -419,9 +425,11 @@ impl WalWriter {
         Ok(())
     }
 
-    /// Notifies the waiting callers, and releases what is no longer needed.
+    /// Notifies the callers that waited for the write or sync, requests the next segment's preallocation, and deletes
+    /// purged segments.
     fn notify_sync_waiters(&mut self, waiting: SyncWaiters) {
-        // The clock runs until here, because in the simulation a sync takes its time between steps.
+        // Stop the sync timer only here, one step after the sync, because in the simulation a sync's time passes
+        // between steps.
         if let Some(began) = self.dependencies.sync_clock.end()
             && waiting.sync
         {
@@ -434,7 +442,8 @@ impl WalWriter {
         if self.preallocated_after < self.tail.end.segment
             && self.tail.synced.segment == self.tail.end.segment
         {
-            // Preallocate only now, so that only the last file can lose its header in a crash.
+            // Preallocate the next segment only once the current segment's header is synced, so that after a crash only
+            // the last file can lack a header.
             self.preallocated_after = self.tail.end.segment;
             let next = SegmentRequest::Prepare(self.tail.end.segment + 1);
             self.dependencies.segment_worker.send(next);
@@ -446,18 +455,19 @@ impl WalWriter {
             callback.io_completed(Ok(()));
         }
         for done in waiting.votes {
-            // The caller may be gone; the vote is on disk either way.
+            // Ignore a caller that has stopped waiting: the vote is on disk either way.
             done.send(()).ok();
         }
         self.delete_purged_segments();
     }
 
-    /// Deletes the first segments as long as all of their entries are purged.
+    /// Deletes the oldest segments, up to the first segment that still has an unpurged entry or is being written.
     fn delete_purged_segments(&mut self) {
         let Some(purged) = self.head.purged else {
             return;
         };
-        // This segment's head record replaces the earlier segments, so it must be synced before they are deleted.
+        // Delete nothing until the current segment's head record is synced, because that record replaces the metadata
+        // in the earlier segments.
         if self.tail.synced.segment != self.tail.end.segment {
             return;
         }

@@ -30,13 +30,14 @@ pub(crate) struct ScannedLog {
     vote_file: VoteFile,
     highest_in_segment: BTreeMap<u64, Option<u64>>,
     end: Position,
-    /// The size of the last segment's file, and the end of its data.
+    /// The size of the last segment's file.
     capacity: u64,
     nonzero_end: u64,
     problem: &'static str,
-    /// The last bytes of the log in that file, which are not known to be synced.
+    /// The log's last bytes in its last segment, which are not known to be synced. Recovery writes them again.
     unsynced_tail: Vec<u8>,
-    /// Segments that are not part of the log, and whether anything was written to them.
+    /// The segment files that are not part of the log, and are to be removed: each one's number, and whether anything
+    /// was written to it.
     extra_segments: Vec<(u64, bool)>,
 }
 
@@ -50,7 +51,7 @@ pub(crate) struct RecoveredLog {
     pub(super) end: Position,
     /// Size of the current segment's file.
     pub(super) capacity: u64,
-    /// The highest index in each segment that has entries.
+    /// The highest entry index in each segment, by segment number; `None` for a segment without entries.
     pub(super) highest_in_segment: BTreeMap<u64, Option<u64>>,
 }
 
@@ -84,11 +85,12 @@ pub(crate) fn create_empty_log(wal: &WalLocation, options: &WalOptions) -> Resul
         .map_err(io_error("syncing", &wal.dir))
 }
 
-/// Reads a log and decides where it ends (invariant 4 of the module).
+/// Reads a log and decides where it ends, without repairing anything. Invalid bytes end the log, unless they are known
+/// to have been synced, which is an error (invariant 4 of the module).
 pub(crate) fn scan_log(wal: &WalLocation, options: &WalOptions) -> Result<ScannedLog, WalError> {
     let numbers = list_segment_numbers(wal)?;
-    // Deletions that reach the disk out of order leave a gap. The segments before it were to be deleted too, provided
-    // that those after it are complete.
+    // Use only the segments after the last gap in the numbers. Deletions that reach the disk out of order leave such a
+    // gap. If the later segments form a complete log, the earlier segments were due for deletion too.
     let gap = numbers
         .windows(2)
         .rposition(|pair| pair[0] + 1 != pair[1])
@@ -130,7 +132,7 @@ pub(crate) fn scan_log(wal: &WalLocation, options: &WalOptions) -> Result<Scanne
         let known_synced = usize::try_from(synced_to.offset).unwrap_or(0);
         bytes.drain(..known_synced.min(bytes.len()));
     }
-    // A snapshot may be loaded while these are kept.
+    // Free the rest of the segment buffer, because the unsynced tail stays in memory while a snapshot may be loaded.
     bytes.shrink_to_fit();
     let mut extra_segments: Vec<_> = before_gap.iter().map(|number| (*number, true)).collect();
     let mut last = None;
@@ -185,7 +187,7 @@ fn list_segment_numbers(wal: &WalLocation) -> Result<Vec<u64>, WalError> {
 }
 
 impl ScannedLog {
-    /// The last entry, or the last purged one.
+    /// The id of the log's last entry or, if it has no entries, of the last purged entry.
     pub(crate) fn last(&self) -> Option<LogId> {
         self.entries.last()
     }
@@ -215,7 +217,8 @@ impl ScannedLog {
                 tracing::info!(segment = number, "a preallocated log segment is removed");
             }
             fs.remove(&path).map_err(io_error("removing", &path))?;
-            // One by one: a later one must not be gone while an earlier one is still there.
+            // Sync after each removal, so that a crash cannot leave an earlier segment in place while a later segment
+            // is gone.
             fs.sync_dir(dir).map_err(io_error("syncing", dir))?;
         }
         let path = self.wal.segment_path(self.end.segment);
@@ -268,7 +271,8 @@ fn zero_file_range(file: &dyn File, from: u64, to: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// The greater vote: of the later term, then the higher node, then a committed one.
+/// The greater of two votes. Votes compare by term, then by node id, and then a committed vote beats an uncommitted
+/// vote.
 fn greater_vote(one: Option<Vote>, other: Option<Vote>) -> Option<Vote> {
     [one, other]
         .into_iter()

@@ -26,7 +26,7 @@ pub(super) struct WalReplay<'a> {
     highest_in_segment: BTreeMap<u64, Option<u64>>,
     /// The last entry before the first segment.
     begins_after: Option<LogId>,
-    /// The index of the last entry so far, purged or not; the next entry follows it.
+    /// The index of the last entry replayed so far, purged or not. The next entry must have the following index.
     last_index: Option<u64>,
     /// The number of the first segment.
     first_segment: Option<u64>,
@@ -48,13 +48,13 @@ impl<'a> WalReplay<'a> {
         }
     }
 
-    /// A segment that is part of the log, whether or not it has records.
+    /// Registers a segment as part of the log, whether or not it has records.
     pub(super) fn add_segment(&mut self, number: u64, file: Arc<dyn File>) {
         self.entries.segments.insert(number, file);
         self.highest_in_segment.entry(number).or_default();
     }
 
-    /// Replays a group whose checksum is right.
+    /// Replays the records of a group whose checksum has been verified.
     pub(super) fn replay_group(
         &mut self,
         position: Position,
@@ -173,7 +173,8 @@ impl<'a> WalReplay<'a> {
         })
     }
 
-    /// A corruption error. The caller, which has seen the whole log, fills in how far it was synced.
+    /// Creates a corruption error with a placeholder for `synced_to`. `scan_log` fills in the real position once it has
+    /// seen the whole log.
     fn corruption_error(&self, at: Position, problem: &'static str) -> WalError {
         WalError::Damaged {
             dir: self.wal.dir.clone(),

@@ -14,16 +14,17 @@ use crate::zeros::resize_with_zeros;
 /// What a segment's headers show, without decoding its records.
 pub(super) struct SegmentScan {
     pub(super) number: u64,
-    /// `None` if it is invalid: the segment was only preallocated, or its first write was lost.
+    /// The segment's header; `None` if it is invalid, because the segment was only preallocated or its first write was
+    /// lost.
     pub(super) header: Option<SegmentHeader>,
-    /// The end of the sequence of valid groups.
+    /// The offset at which the segment's unbroken sequence of valid groups ends.
     pub(super) end: u64,
     pub(super) problem: &'static str,
-    /// The end of the last non-zero byte after `end`; `end` if there is none.
+    /// The offset just after the segment's last non-zero byte; equal to `end` if only zeros follow the valid groups.
     pub(super) nonzero_end: u64,
-    /// Whether nothing was ever written to it.
+    /// Whether the segment's file is all zeros, so that nothing was ever written to it.
     pub(super) blank: bool,
-    /// Size of the file.
+    /// The size of the segment's file in bytes.
     pub(super) size: u64,
     /// The highest position that the segment marks as synced.
     pub(super) known_synced: Position,
@@ -39,7 +40,8 @@ impl SegmentScan {
     ) -> Result<(Arc<dyn File>, Self), WalError> {
         let path = wal.segment_path(number);
         let file = read_whole_file(wal, &path, bytes)?;
-        // Linux has read ahead in folios of up to 2 MiB, which would slow down each later write to them.
+        // Drop the file from the page cache. Linux has read ahead in folios of up to 2 MiB, which would slow down each
+        // later write to them.
         file.drop_page_cache();
         let mut known_synced = Position::ZERO;
         let header = SegmentHeader::decode(bytes, number);
@@ -67,7 +69,8 @@ impl SegmentScan {
         };
         let rest = len_without_trailing_zeros(segment_bytes_from(bytes, at));
         if rest > 0 {
-            // Headers after the end still show how far the log was synced.
+            // Data follows the last valid group. Search it for valid group headers, because they still show how far the
+            // log was synced.
             let mut behind = at;
             while !segment_bytes_from(bytes, behind).is_empty() {
                 if let Some(header) =
@@ -117,7 +120,8 @@ fn check_version_and_owner(
     Ok(())
 }
 
-/// Decides where the log ends: at the first invalid position. That is an error if the position was synced.
+/// Returns the end of the log, which is the first position with invalid data. Fails if that position is known to have
+/// been synced, because the invalid data is then corruption, not a torn write.
 pub(super) fn find_log_end(
     wal: &WalLocation,
     scans: &[SegmentScan],
@@ -138,7 +142,7 @@ pub(super) fn find_log_end(
     let mut end = Position::ZERO;
     for (position, scan) in scans.iter().enumerate() {
         let Some(header) = scan.header else {
-            // Each later segment is validated against the previous one.
+            // Only the first segment can get here: the loop moves on to a later segment only if it has a valid header.
             return damaged(beginning(scan), "the segment's header is invalid");
         };
         end = Position {
@@ -146,11 +150,13 @@ pub(super) fn find_log_end(
             offset: scan.end,
         };
         if position == 0 && scan.number > FIRST_SEGMENT_NUMBER && scan.end == DISK_BLOCK_BYTES {
-            // A segment is deleted only after its metadata is synced in a later one.
+            // The first remaining segment has no valid group, which is corruption: earlier segments are deleted only
+            // after their metadata is synced in a later segment.
             return damaged(end, scan.problem);
         }
         if scan.size < header.capacity {
-            // No crash shortens a file: its size was durable before anything was written to it.
+            // A short file is corruption. No crash shortens a segment, because its size was durable before anything was
+            // written to it.
             let at = Position {
                 offset: scan.size,
                 ..end
@@ -163,7 +169,8 @@ pub(super) fn find_log_end(
             Some(_) => return damaged(end, scan.problem),
             None if synced_to > end => return damaged(end, scan.problem),
             None => {
-                // Only the last file may have no header: the next one is made when it is synced.
+                // Only the last segment file may lack a header, because a file is preallocated only after the previous
+                // segment's header is synced.
                 if let Some(next) = next
                     && position + 2 < scans.len()
                 {
@@ -177,7 +184,7 @@ pub(super) fn find_log_end(
     Ok(end)
 }
 
-/// The length without trailing zeros. A new segment is mostly zeros, so they are compared in bulk.
+/// The length of `bytes` without its trailing zeros. A new segment is mostly zeros, so they are compared in bulk.
 fn len_without_trailing_zeros(bytes: &[u8]) -> usize {
     const ZEROS: [u8; 4_096] = [0; 4_096];
     let blank = |piece: &&[u8]| **piece == ZEROS[..piece.len()];
@@ -199,7 +206,7 @@ pub(super) fn segment_bytes_from(segment: &[u8], at: Position) -> &[u8] {
         .unwrap_or_default()
 }
 
-/// The header and bytes of the group at a position, or what is wrong with it.
+/// Returns the header and the bytes of the group at `at`, or a description of why no valid group is there.
 fn parse_group_at(segment: &[u8], at: Position) -> Result<(WalGroupHeader, &[u8]), &'static str> {
     let bytes = segment_bytes_from(segment, at);
     let header = WalGroupHeader::decode(bytes, at).ok_or("no valid group header is there")?;
@@ -216,7 +223,7 @@ fn parse_group_at(segment: &[u8], at: Position) -> Result<(WalGroupHeader, &[u8]
 
 /// The number of the first segment.
 pub(super) const FIRST_SEGMENT_NUMBER: u64 = 1;
-/// Reads a file into `bytes`, replacing their contents.
+/// Reads a whole file into `bytes`, replacing the buffer's contents. Returns the open file.
 pub(super) fn read_whole_file(
     wal: &WalLocation,
     path: &Path,

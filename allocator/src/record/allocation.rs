@@ -70,8 +70,8 @@ pub(crate) struct RequestedClaimFields {
 pub(crate) struct ClaimMarks {
     pub(crate) manager: Option<Manager>,
     pub(crate) placement: Placement,
-    /// Whether the claim moved into its pool when that pool was inserted. The claim's request then names a pool in the
-    /// new pool's `taken_from`.
+    /// Whether the pool took the claim over from another pool, as happens when a pool is inserted. The claim's request
+    /// then names a pool in this pool's `taken_from`.
     pub(crate) taken_in: bool,
 }
 

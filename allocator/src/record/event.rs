@@ -8,7 +8,8 @@ use crate::types::{EventId, EventKind};
 /// The id of an interned string; `None` is the empty string.
 pub(crate) type InternedStringId = Option<core::num::NonZeroU32>;
 
-/// One event. Names are interned, and its allocation, active or ended, is found by generation.
+/// An event in the history. Its names are interned strings, and its allocation, active or ended, is looked up by
+/// generation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Event {
     pub(crate) revision: u64,

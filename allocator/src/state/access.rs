@@ -363,8 +363,8 @@ pub(super) fn record_credential_uses(txn: &mut Txn<'_>, uses: &[(u64, u64)]) -> 
             continue;
         };
         let credential = credential_by_id(store, id);
-        // A use may have been dated by a clock that was corrected since, so after a correction no use may be in the
-        // future.
+        // Once wall time has been corrected, cap the time of the use at the present, because the use may have been
+        // dated before the correction.
         let is_corrected = !store.meta().corrections.is_empty();
         let latest_ms = is_corrected.then(|| store.clock().wall_ms());
         let at_ms = latest_ms.unwrap_or(u64::MAX).min(*at_ms);
@@ -480,7 +480,7 @@ fn node_role_allows(store: &Store, grant: &NodeGrant, node: &Name, command: &Com
     }
 }
 
-/// Whether the host may use every pool in which its new pool would reserve a gateway.
+/// Whether the host may use every existing pool in which creating the pool `spec` would reserve a gateway.
 fn node_may_reserve_gateways(
     store: &Store,
     grant: &NodeGrant,

@@ -16,7 +16,7 @@ use super::pools::skipped::refresh_exhaustion_below;
 use super::pools::taken_from::annotated_taken_from;
 use super::store::txn::Txn;
 
-/// Converts the records of the version `from` to the active version.
+/// Converts the stored records from the state version `from` to the active version.
 pub(super) fn convert_records(txn: &mut Txn<'_>, from: u32) {
     let active = txn.store().meta().version;
     let is_new = |rule: VersionedRule| !rule.is_active_in(from) && rule.is_active_in(active);
@@ -79,7 +79,8 @@ fn convert_claim_marks(txn: &mut Txn<'_>, id: AllocationId) {
     };
     let marks = ClaimMarks {
         manager: claim.declared_manager(),
-        // No record says which claims came after the pool took in addresses, so all of its claims count as taken in.
+        // If the pool took over addresses from other pools, mark all of its claims as taken in, because no record says
+        // which claims were created later.
         taken_in: !store.pool(before.pool).spec.taken_from.is_empty(),
         ..claim.asked.marks
     };

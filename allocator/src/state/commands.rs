@@ -93,7 +93,7 @@ pub(super) fn dry_run(store: &mut Store, envelope: &Envelope) -> Answer {
     execute_and_roll_back(store, envelope, alarm)
 }
 
-/// Returns the rejection that a memory alarm with these figures would give the command.
+/// Returns the rejection that the command would get during a memory alarm with `used_bytes` and `limit_bytes`.
 /// Implements [`State::memory_refusal`](crate::State::memory_refusal).
 pub(super) fn memory_refusal(
     store: &mut Store,
@@ -141,14 +141,15 @@ fn command_execute(txn: &mut Txn<'_>, envelope: &Envelope) -> Answer {
     txn.answer(result)
 }
 
-/// Runs a command within the current pool limit, if there is one.
+/// Runs a command. If the caller's access role is limited to certain pools, rejects a command that targets or writes to
+/// another pool.
 fn dispatch_within_pool_limit(txn: &mut Txn<'_>, command: &Command) -> Result<Outcome, Rejection> {
     let Some(limit) = txn.pool_limit() else {
         return dispatch_command(txn, command);
     };
     check_command_targets(txn.store(), limit, command)?;
     match command {
-        // `operation_within_pool_limit` checks each operation of a batch.
+        // A batch needs no check here, because `operation_within_pool_limit` checks each of its operations.
         Command::Batch { .. } => dispatch_command(txn, command),
         // A preview writes nothing that could be checked, so first try the real change and roll it back.
         Command::PlanChange(change) if change.preview => {
@@ -300,7 +301,7 @@ fn apply_command_if_revision(
             revision_of_claim(store, &release.tenant, &release.name)
         }
     };
-    // The change itself reports a missing object.
+    // Skip the revision check if the object does not exist. The command below then reports the missing object.
     if let Some(current) = current {
         check_expected_revision(Some(revision), current)?;
     }

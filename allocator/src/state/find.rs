@@ -11,10 +11,10 @@ use crate::types::{Alias, Name, OwnerMatch, PoolRef, Prefix, Rejection};
 
 use super::store::Store;
 
-/// Maximum number of rows that one call examines.
+/// Maximum number of rows that one call of a list or lookup examines.
 pub(crate) const LIST_ROWS_EXAMINED_MAX: usize = 2_000;
 
-/// The tenant of that name, or a not-found rejection.
+/// Returns the id of the tenant named `name`, or a not-found rejection.
 pub(super) fn tenant_find_or_reject(store: &Store, name: &Name) -> Result<TenantId, Rejection> {
     let found = store.index().tenant_names.get(
         IndexKey::from_text(0, name.as_str()),
@@ -25,7 +25,7 @@ pub(super) fn tenant_find_or_reject(store: &Store, name: &Name) -> Result<Tenant
     })
 }
 
-/// The pool of that name.
+/// Returns the id of the tenant's pool named `name`. Aliases are not resolved.
 pub(super) fn pool_find(store: &Store, tenant: TenantId, name: &Name) -> Option<PoolId> {
     store.index().pool_names.get(
         IndexKey::from_text(u64::from(tenant), name.as_str()),
@@ -33,7 +33,7 @@ pub(super) fn pool_find(store: &Store, tenant: TenantId, name: &Name) -> Option<
     )
 }
 
-/// The pool of that name, or a not-found rejection. An alias is rejected with [`Rejection::PoolIsAlias`].
+/// Returns the id of the named pool, or a not-found rejection. An alias is rejected with [`Rejection::PoolIsAlias`].
 pub(super) fn pool_find_or_reject(
     store: &Store,
     tenant: &Name,
@@ -49,7 +49,8 @@ pub(super) fn pool_find_or_reject(
     })
 }
 
-/// The pool of that name, or the pools that have the name as an alias, in order of address. The list is never empty.
+/// Returns the pool named `pool` or, if the name is an alias, the pools that have it, in order of address. The list is
+/// never empty.
 pub(super) fn pools_by_name_or_alias(
     store: &Store,
     tenant: &Name,
@@ -66,8 +67,7 @@ pub(super) fn pools_by_name_or_alias(
     )
 }
 
-/// The pool of that name, or the only pool with that alias if the alias covers all of the pool. Any other alias is
-/// rejected.
+/// Returns the pool named `pool`. An alias is accepted only if a single pool has it and it covers all of that pool.
 pub(super) fn pool_by_name_or_full_alias(
     store: &Store,
     tenant: &Name,
@@ -126,8 +126,9 @@ pub(super) fn resolve_pool_or_alias(
     Ok(pools)
 }
 
-/// Like `resolve_pool_or_alias`, for a request that may name an exact block. Another tenant may also use a pool's
-/// current name if only an alias that covers the block is shared with it, because its claims show that name.
+/// Like `resolve_pool_or_alias`, for a request that may name an exact block. If a pool shares with the caller only an
+/// alias that covers the block, the caller may still use the pool's current name, because the caller's claims show that
+/// name.
 pub(super) fn resolve_pools_for_block(
     store: &Store,
     caller: (TenantId, &Name),
@@ -201,7 +202,7 @@ pub(super) fn resolve_pool_reference(
         .ok_or_else(hidden)
 }
 
-/// The claim of that name.
+/// Returns the allocation id of the tenant's active claim named `name`.
 pub(super) fn claim_find(store: &Store, tenant: TenantId, name: &Name) -> Option<AllocationId> {
     store.index().claim_names.get(
         IndexKey::from_text(u64::from(tenant), name.as_str()),
@@ -249,7 +250,7 @@ pub(super) fn containment_chain(
 }
 
 /// All chains of pools and allocations that contain a block. The first starts at the tenant's own root pool. The others
-/// start at the tenant's allocations in other tenants' pools in a space of that name, the widest first.
+/// start at the tenant's allocations in other tenants' pools in a space named `space`, the widest first.
 pub(super) fn containment_chains(
     store: &Store,
     tenant: TenantId,
@@ -314,7 +315,7 @@ fn containment_chain_from(
     (pools, allocations)
 }
 
-/// A tenant's allocations inside a block, in other tenants' pools in a space of that name. Examines at most
+/// A tenant's allocations inside a block, in other tenants' pools in a space named `space`. Examines at most
 /// [`LIST_ROWS_EXAMINED_MAX`] allocations, including those in other spaces.
 pub(super) fn cross_tenant_allocations_in(
     store: &Store,

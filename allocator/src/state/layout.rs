@@ -25,7 +25,7 @@ pub(crate) type ReservedBlocks = BTreeMap<Prefix, Reserved>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Reserved {
     pub(crate) kind: ReservedAs,
-    /// For people.
+    /// The reason as text, for display to users.
     pub(crate) reason: Arc<str>,
 }
 
@@ -38,7 +38,7 @@ impl From<ReservedAs> for Reserved {
             ReservedAs::BroadcastAddress => "broadcast address",
             ReservedAs::AnycastAddress => "subnet-router anycast address",
             ReservedAs::FormerDhcpRange => FormerUse::DhcpRange.reason(),
-            // Each of these has a reason of its own.
+            // Leave the reason empty for these kinds, because their text comes from the individual range or exclusion.
             ReservedAs::DhcpRange | ReservedAs::EndReservation | ReservedAs::Exclusion => "",
         };
         Self {
@@ -77,11 +77,12 @@ impl Reserved {
 /// What a pool allocates to a claim that specifies no length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DefaultClaimMode {
-    /// Larger blocks, whose holders do not use the gateway of the pool's subnet.
+    /// The pool allocates no single addresses by default. Holders of larger blocks do not use the gateway of the pool's
+    /// subnet.
     None,
-    /// Single addresses, except the gateways.
+    /// The pool allocates single addresses, and reserves its gateways.
     All,
-    /// Single addresses, except the gateways and the unusable addresses.
+    /// The pool allocates single addresses, and reserves its gateways and its network, broadcast or anycast addresses.
     UsableOnly,
 }
 
@@ -105,9 +106,12 @@ pub(super) fn unusable_addresses(subnet: Prefix) -> impl Iterator<Item = (Addres
     both.into_iter().flatten().filter(move |_| !point_to_point)
 }
 
-/// The first or last usable address of a subnet. In IPv4 the network and broadcast addresses are not
-/// usable, except in a /31 (RFC 3021) and a /32. In IPv6 the subnet-router anycast address, the first
-/// one (RFC 4291 §2.6.1), is not, except in a /127 (RFC 6164) and a /128.
+/// Returns the address that a gateway rule names, or `None` for `Off`. `First` and `Last` mean the subnet's first and
+/// last usable address.
+///
+/// In IPv4, the network and broadcast addresses are not usable, except in a /31 (RFC 3021) and a /32. In IPv6, the
+/// first address is the subnet-router anycast address (RFC 4291 §2.6.1), and is not usable except in a /127 (RFC 6164)
+/// and a /128.
 fn address_for_gateway_rule(subnet: Prefix, rule: Gateway) -> Option<Address> {
     let family = subnet.family();
     let (first, last) = (
@@ -191,7 +195,7 @@ pub(super) fn disjoint_excluded_ranges(exclusions: &[Exclusion]) -> Vec<Excluded
     runs
 }
 
-/// Whether every address of a run lies in one of the blocks.
+/// Whether every address in `first..=last` lies in one of `blocks`.
 pub(super) fn is_range_within_blocks(blocks: &[PoolBlock], first: u128, last: u128) -> bool {
     let mut bounds: Vec<(u128, u128)> = blocks
         .iter()
@@ -215,8 +219,9 @@ pub(super) fn is_range_within_blocks(blocks: &[PoolBlock], first: u128, last: u1
     false
 }
 
-/// The blocks that a pool reserves, by address, with reasons: its exclusions and, in a pool of single addresses, its
-/// gateways and unusable addresses, corrected by `others`. The result is incomplete if its exclusions exceed [`RESERVATIONS_MAX`].
+/// Computes the blocks that a pool reserves, each with its reason: the pool's exclusions and, in a pool of single
+/// addresses, its gateways and unusable addresses. `others` adds other pools' gateways, and removes those that a child
+/// pool reserves. The result is incomplete if the exclusions take more than [`RESERVATIONS_MAX`] blocks.
 pub(super) fn compute_reserved_blocks(
     blocks: &[PoolBlock],
     family: Family,
@@ -235,7 +240,8 @@ pub(super) fn compute_reserved_blocks(
                         .into_iter()
                         .map(|block| (block, reason.clone())),
                 );
-                // The caller rejects this many, so there is no need to find more.
+                // Stop early, because the caller rejects a pool with more than `RESERVATIONS_MAX` reserved blocks
+                // anyway.
                 if excluded_blocks.len() > RESERVATIONS_MAX {
                     return excluded_blocks;
                 }
@@ -353,7 +359,7 @@ pub(super) fn is_former_end_exclusion(exclusion: &Exclusion) -> bool {
     )
 }
 
-/// The entries of `Pool::gateways` that the pool keeps with these blocks.
+/// Returns the entries of `Pool::gateways` whose addresses lie in `blocks`.
 pub(super) fn gateway_roles_within_blocks(
     pool: &Pool,
     blocks: &[PoolBlock],
@@ -363,7 +369,7 @@ pub(super) fn gateway_roles_within_blocks(
     gateways
 }
 
-/// The gateways and next hops of a pool of single addresses; none for another pool.
+/// Returns a pool's gateways and next hops. Empty unless the pool allocates single addresses by default.
 pub(super) fn current_gateways(pool: &Pool) -> impl Iterator<Item = Address> {
     let own = pool.blocks.iter().filter_map(|block| block.gateway);
     own.filter(|_| pool.defaults_to_single_address())
@@ -431,12 +437,13 @@ pub(super) fn cidr_end_exclusions(spec: &PoolSpec, blocks: &[PoolBlock]) -> Vec<
     exclusions
 }
 
-/// The length of the widest of a pool's blocks.
+/// Returns the prefix length of the largest of `cidrs`, or 0 if there are none.
 pub(super) fn shortest_prefix_length(cidrs: impl Iterator<Item = Prefix>) -> u8 {
     cidrs.map(Prefix::length).min().unwrap_or(0)
 }
 
-/// Which single addresses a pool reserves automatically. It does so only if its default block is a single address.
+/// Returns the mode that decides which addresses a pool reserves automatically. A pool does so only if its default
+/// block is a single address.
 pub(super) fn default_claim_mode(
     usable_only: bool,
     default: Option<u8>,

@@ -11,7 +11,7 @@ use crate::types::{ClaimSpec, Labels, LabelsChange, Manager, PoolSpec, Rejection
 use super::store::Store;
 use super::validation::invalid_field_rejection;
 
-/// One of an edit's changes that can affect the manager.
+/// A change within an edit that can affect the manager of a claim or pool.
 #[derive(Clone, Copy)]
 pub(super) enum MetadataChange<'a> {
     Labels(&'a LabelsChange),

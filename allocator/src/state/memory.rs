@@ -16,15 +16,16 @@ use super::store::Store;
 use super::store::memory::MemoryAlarm;
 use super::store::txn::Txn;
 
-/// When a command is allowed to grow the state.
+/// Says whether a command may grow the state during the memory alarm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MemoryGrowthClass {
-    /// Always, because the command frees memory, adds little, or is needed to keep an allocation or the cluster.
+    /// The command may always grow the state, because it frees memory, adds little, or is needed to keep an allocation
+    /// or the cluster alive.
     AlwaysAllowed,
-    /// Also during the alarm, until the reserve above the limit is used up. This class is for recovery, and for
-    /// reconciliation, which must record suspects before it releases anything.
+    /// The command may grow the state during the alarm, until the reserve above the limit is used up. This class is for
+    /// recovery, and for reconciliation, which must record suspects before it releases anything.
     MayUseReserve,
-    /// Only while the alarm is not raised.
+    /// The command may grow the state only while there is no memory alarm.
     BlockedByAlarm,
 }
 
@@ -84,7 +85,8 @@ pub(super) fn command_growth_class(store: &Store, command: &Command) -> MemoryGr
     match command {
         Command::ClaimCreate(spec) => MemoryGrowthClass::growth_class_of_claim(spec),
         Command::SliceWrite(write) => MemoryGrowthClass::growth_class_of_slice_write(write),
-        // A recovery creates the tenants and pools that the backup lacks.
+        // During a recovery, let these commands use the reserve, because they create the tenants, pools and classes
+        // that the backup lacks.
         Command::TenantCreate(_) | Command::PoolCreate(_) | Command::ClassCreate(_)
             if is_recovering(store) =>
         {
@@ -154,8 +156,9 @@ impl MemoryGrowthClass {
         }
     }
 
-    /// The growth class of a write of a slice. Deleting the slice is always allowed, and so is an update in which
-    /// clusters leave and the pool does not change. The write's claims are still checked one by one, as in a batch.
+    /// Returns the growth class of a write of a `SliceConfig`. Deleting the slice is always allowed, and so is an
+    /// update in which clusters leave and the pool does not change. The write's claims are still checked one by one, as
+    /// in a batch.
     fn growth_class_of_slice_write(write: &SliceWrite) -> Self {
         match write {
             SliceWrite::Update(_, changes, clusters)

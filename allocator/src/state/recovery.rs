@@ -52,7 +52,8 @@ pub(super) fn restore_that_lost(store: &Store, revision: u64) -> Option<&Restore
     if revision.saturating_sub(store.meta().revision) > MEMBER_REVISION_LAG_MAX {
         return restores.last();
     }
-    // A cursor just before the first revision after a restore is valid: clients resume there.
+    // Do not count the revision just before the restore's first revision as lost, because clients resume from that
+    // cursor.
     restores.iter().find(|restore| {
         restore.backup_revision < revision && revision.saturating_add(1) < restore.revision
     })

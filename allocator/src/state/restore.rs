@@ -23,11 +23,13 @@ use super::recovery::ACCESS_SINCE_NO_TOKEN_YET;
 use super::store::Store;
 use super::store::txn::{RequestActor, Txn};
 
-/// Counters stay below this, so that JSON numbers represent them exactly.
+/// The upper bound of revisions, generations and serial numbers. JSON numbers represent integers below it exactly.
 const JSON_SAFE_COUNTER_LIMIT: u64 = 1 << 53_u32;
-/// The minimum jump of a counter: more than the lost cluster can have used after its backup.
+/// The minimum amount by which a restore advances the counters. It is more than the lost cluster can have used after
+/// its backup.
 const COUNTER_JUMP_MIN: u64 = 1_000_000_000_000;
-/// The random part of a jump is at most the remaining range divided by this, which allows 200 successive restores.
+/// Limits the random part of a restore's counter jump to the counters' remaining range divided by this number. That
+/// leaves room for 200 successive restores.
 const COUNTER_JUMP_RANGE_DIVISOR: u64 = 32;
 /// A pool counts as recently written if it changed within this time before the end of the backup. Such pools are the
 /// most likely to lack a write.
@@ -162,7 +164,8 @@ fn describe_tail(store: &Store, completeness: Option<Completeness>) -> RestoredT
         completeness.until_ms
     });
     let since_ms = end_ms.saturating_sub(RECENT_WRITE_MS);
-    // Before state version 6, only the history dates a pool's last allocation.
+    // Also use the recent events to find recently written pools, because before state version 6 only the history dates
+    // a pool's last allocation.
     let events = &store.tables().events;
     let first = events.get(events.partition_point(|event| event.at_ms < since_ms));
     let written = store.tables().pools.iter().filter(|(id, pool)| {

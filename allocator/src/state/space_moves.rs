@@ -12,7 +12,8 @@ use crate::types::{Name, Prefix, SPACE_MOVES_MAX, SpaceMove};
 use super::store::Store;
 use super::store::txn::Txn;
 
-/// Records a move. Forgets the moves that are older than the retained events, and keeps at most [`SPACE_MOVES_MAX`].
+/// Records a move of pools to another space. Forgets the moves that are older than the retained events, and keeps at
+/// most [`SPACE_MOVES_MAX`].
 pub(super) fn record_space_move(txn: &mut Txn<'_>, latest: SpaceMove) {
     let store = txn.store();
     let oldest = store.meta().dropped.map_or(0, |dropped| dropped.revision);
@@ -24,7 +25,7 @@ pub(super) fn record_space_move(txn: &mut Txn<'_>, latest: SpaceMove) {
     txn.set_space_moves(moves.into());
 }
 
-/// The moves in a range of revisions, oldest first.
+/// The moves between spaces that happened in a range of revisions, oldest first.
 pub(super) fn space_moves_in_revisions(
     store: &Store,
     revisions: Range<u64>,
@@ -52,7 +53,7 @@ pub(super) fn spaces_block_moved_through<'a>(
     spaces
 }
 
-/// The space in which a block was before the moves in a range of revisions.
+/// Returns the space in which `block` was before the moves in `revisions`, given that it was in `space` after them.
 pub(super) fn space_before_moves(
     store: &Store,
     revisions: Range<u64>,

@@ -95,7 +95,7 @@ pub(super) fn count_limit_check(what: &str, count: u64, limit: u64) -> Result<()
     })
 }
 
-/// The first field that differs.
+/// Takes pairs of a field name and whether that field is equal, and returns the name of the first field that is not.
 pub(super) fn first_differing_field(
     fields: impl IntoIterator<Item = (&'static str, bool)>,
 ) -> Option<&'static str> {
@@ -103,7 +103,8 @@ pub(super) fn first_differing_field(
     different.next().map(|(field, _)| field)
 }
 
-/// The rejection of a change to the address plan that no allocation is to blame for.
+/// Builds the rejection for a change of the address plan that is blocked for `reason`, rather than by particular
+/// allocations.
 pub(super) fn plan_blocked_rejection(reason: String) -> Rejection {
     Rejection::PlanBlocked(Box::new(Obstacle {
         reason,

@@ -16,9 +16,11 @@ use crate::types::{Outcome, Position, Stamp};
 use super::store::Store;
 use super::store::txn::Txn;
 
-/// Wall time is corrected automatically only if it is ahead by more than this. A smaller error is left to slewing.
+/// The lead over the nodes' clocks above which wall time may be set back automatically. With a smaller lead, wall time
+/// only runs more slowly until the clocks catch up.
 const AUTO_CORRECTION_MIN_MS: u64 = 60_000;
-/// A step back undoes a forward step if they differ by at most the forward step divided by this.
+/// Sets the tolerance with which a backward step of the clocks counts as undoing a forward jump. The two may differ by
+/// at most the jump divided by this number.
 const JUMP_TOLERANCE_DIVISOR: u64 = 20;
 
 /// Returns the correction that left the dates around `at_ms` uncertain, if any.
@@ -28,8 +30,8 @@ pub(super) fn uncertain_correction(store: &Store, at_ms: u64) -> Option<&Correct
     corrections.find(|correction| correction.is_uncertain_at(at_ms))
 }
 
-/// Advances the log clock and the wall time by the stamp of an entry. Corrects the wall time if the stamp undoes an
-/// earlier forward jump.
+/// Advances the log clock and the wall time by a log entry's timestamp. Corrects the wall time if the timestamp undoes
+/// an earlier forward jump.
 pub(super) fn advance_clocks(txn: &mut Txn<'_>, at: Position, stamp: &Stamp) {
     txn.advance_clock(at, stamp);
     if txn
@@ -44,8 +46,8 @@ pub(super) fn advance_clocks(txn: &mut Txn<'_>, at: Position, stamp: &Stamp) {
     }
 }
 
-/// Sets the wall time back to the last stamp, because an operator has stated that the nodes' clocks are right. Does
-/// nothing unless the wall time is ahead.
+/// Sets the wall time back to the last log entry's timestamp, because an operator has stated that the nodes' clocks are
+/// right. Does nothing unless the wall time is ahead.
 pub(super) fn force_wall_time_correction(txn: &mut Txn<'_>) -> Outcome {
     if txn.store().clock().ahead_ms() > 0 {
         let (correction, first) = compute_time_correction(txn.store());
@@ -58,8 +60,8 @@ pub(super) fn force_wall_time_correction(txn: &mut Txn<'_>) -> Outcome {
     Outcome::Done
 }
 
-/// Returns the correction that sets the wall time back to the last stamp, and the sequence number of the first event
-/// that it redates.
+/// Computes the correction that sets the wall time back to the last log entry's timestamp. Also returns the sequence
+/// number of the first event whose time is wrong.
 fn compute_time_correction(store: &Store) -> (Correction, u64) {
     let (clock, ring) = (store.clock(), &store.tables().events);
     let mut correction = Correction {
@@ -92,8 +94,8 @@ fn compute_time_correction(store: &Store) -> (Correction, u64) {
         correction.first_revision = revision_of(first);
     }
     let leadership = ring.partition_point(|event| event.now_ms <= clock.leadership_since_ms());
-    // The events since a restore can be dated by counting back too, because the long outage between the backup and the
-    // restore lies before all of them.
+    // The events since a restore can also be dated exactly, by counting back on the log clock. The log clock missed the
+    // long outage between the backup and the restore, but that outage lies before all of these events.
     let restored = store.meta().restores.last().map(|restore| restore.revision);
     let restored = restored.filter(|revision| *revision > correction.first_revision);
     correction.exact_revision = revision_of(leadership).min(restored.unwrap_or(u64::MAX));
@@ -102,7 +104,8 @@ fn compute_time_correction(store: &Store) -> (Correction, u64) {
 
 fn undoes_forward_clock_jump(store: &Store, correction: &Correction, first: u64) -> bool {
     let event = store.tables().events.get(first);
-    // Before state version 4 wall time stood still while it was ahead, so the first wrong event shows the whole jump.
+    // Take the first wrong event's excess into account. Before state version 4, wall time stood still while it was
+    // ahead, so only that event shows the whole jump.
     let excess_ms = event.map_or(0, |event| correction.timestamp_excess_ms(event.instant()));
     let jump_ms = correction.step_ms.max(excess_ms);
     let mismatch_max = jump_ms.checked_div(JUMP_TOLERANCE_DIVISOR).unwrap_or(0);

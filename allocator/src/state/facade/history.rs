@@ -98,7 +98,7 @@ impl State {
         events_after(&self.store, after)
     }
 
-    /// Whether a pool or its allocations last changed at that revision.
+    /// Whether the last change to a pool or its allocations was at `revision`.
     pub fn pool_last_changed_at(&self, tenant: &Name, pool: &Name, revision: u64) -> bool {
         pool_last_changed_at(&self.store, tenant, pool, revision)
     }
@@ -117,7 +117,7 @@ impl State {
         pools_by_last_change(&self.store, tenant, is_wanted, after, limit)
     }
 
-    /// Whether a tenant has a pool or an alias of that name.
+    /// Whether the tenant has a pool or an alias named `name`.
     pub fn has_pool_or_alias(&self, tenant: &Name, name: &Name) -> bool {
         pools_by_name_or_alias(&self.store, tenant, name).is_ok()
     }
@@ -134,7 +134,7 @@ impl State {
         events_list(&self.store, after, limit)
     }
 
-    /// Up to `limit` retained events after the given one.
+    /// Returns up to `limit` retained events after the position `after`, for the event feed.
     pub fn feed(&self, after: EventId, limit: usize) -> Page<FeedEvent, EventId> {
         feed_page(&self.store, after, limit)
     }
@@ -155,8 +155,9 @@ impl State {
         lookup_at(&self.store, tenant, space, query, moment)
     }
 
-    /// Up to `limit` spaces that a block of the tenant has moved from, or in which an allocation that contains the
-    /// block has ended. Examines the ended allocations of at most 2,000 spaces.
+    /// Returns up to `limit` spaces in which the tenant's block `query` may have been earlier: spaces that it has moved
+    /// from, and spaces in which an allocation that contains it has ended. Examines the ended allocations of at most
+    /// 2,000 spaces.
     pub fn former_spaces(&self, tenant: &Name, query: Prefix, limit: usize) -> Vec<Name> {
         former_spaces(&self.store, tenant, query, limit)
     }
@@ -204,7 +205,7 @@ impl State {
         events_end(&self.store)
     }
 
-    /// Checks that all events after that position are still retained.
+    /// Checks that all events after the position `after` are still retained.
     ///
     /// # Errors
     /// [`Compacted`] if such an event was dropped, or if the revision was lost in a restore.
@@ -227,8 +228,7 @@ impl State {
         watch_page(&self.store, after, filter, limit)
     }
 
-    /// Whether a tenant of that name exists, or appears in the retained history, possibly as the owner of a shared
-    /// pool.
+    /// Whether the named tenant exists, or appears in the retained history, possibly as the owner of a shared pool.
     pub fn tenant_is_known(&self, tenant: &Name) -> bool {
         tenant_is_known(&self.store, tenant)
     }

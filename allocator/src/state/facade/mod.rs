@@ -1,4 +1,4 @@
-//! [`State`], the public face of the state machine. Each method passes its store to a function of a lower layer.
+//! [`State`], the public API of the state machine. Each method passes its store to a function of a lower layer.
 //!
 //! This file applies entries, and saves, loads and verifies the state. The other files have the queries.
 
@@ -70,9 +70,11 @@ impl State {
         dry_run(&mut self.store, envelope)
     }
 
-    /// The rejection that a command, or one of its operations, would get from an alarm at this limit. Changes nothing.
+    /// Returns the rejection that a command, or one of its operations, would get during a memory alarm with this usage
+    /// and limit. Changes nothing.
     ///
-    /// Before state version 4 the log has no budgets, so a full node calls this before it proposes a command.
+    /// Before state version 4 the log has no memory budgets, so a node whose memory is full calls this before it
+    /// proposes a command.
     pub fn memory_refusal(
         &mut self,
         envelope: &Envelope,
@@ -124,8 +126,8 @@ impl State {
 
     /// Like [`State::verify`], and also recomputes the derived status of each pool.
     ///
-    /// Tests call this after each command. Stored data is not held to it: a stale status endangers no address, and an
-    /// earlier release may have left one.
+    /// Tests call this after each command. Stored data need not pass this check: a stale status endangers no address,
+    /// and an earlier release may have left one.
     ///
     /// # Errors
     /// The first invariant that does not hold.

@@ -47,7 +47,7 @@ impl State {
         batch_answer_bytes(&self.store, operations)
     }
 
-    /// The parts of a `SliceConfig` that its last write stored with the pool; `None` if the pool does not exist or has
+    /// The record that the last write of a `SliceConfig` stored with its pool; `None` if the pool does not exist or has
     /// no such record.
     pub fn slice_record(&self, tenant: &Name, pool: &Name) -> Option<&SliceRecord> {
         slice_record(&self.store, tenant, pool)
@@ -77,7 +77,7 @@ impl State {
         pools_selected(&self.store, caller, selector)
     }
 
-    /// One class.
+    /// Returns the view of one class.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`ClassRefusal::NotFound`](crate::types::ClassRefusal::NotFound).
@@ -159,7 +159,7 @@ impl State {
         free_count(&self.store, tenant, pool, prefix_length)
     }
 
-    /// One tenant.
+    /// Returns the view of one tenant.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`].
@@ -167,7 +167,7 @@ impl State {
         tenant_get(&self.store, tenant)
     }
 
-    /// Tenants by name.
+    /// Lists the tenants that match a filter, in order of name.
     pub fn tenants(
         &self,
         filter: &TenantFilter,
@@ -188,7 +188,7 @@ impl State {
         tenants_among(&self.store, among, filter, after, limit)
     }
 
-    /// The pool of that name. For an alias, returns a view that presents the alias as one pool.
+    /// Returns the view of the named pool. For an alias, returns a view that presents the alias as one pool.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
@@ -196,7 +196,7 @@ impl State {
         pool_get(&self.store, tenant, pool)
     }
 
-    /// Pools of a tenant by name.
+    /// Lists a tenant's pools that match a filter, in order of name.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`].
@@ -210,7 +210,7 @@ impl State {
         pools_list(&self.store, tenant, filter, after, limit)
     }
 
-    /// One claim.
+    /// Returns the view of one active claim.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`]; [`Rejection::ClaimNotFound`] with the last allocation of that name.
@@ -248,8 +248,8 @@ impl State {
         allocations_list(&self.store, tenant, filter, after, limit)
     }
 
-    /// The allocation of exactly that block. If there are several, as for a claim of a whole child pool, returns the
-    /// innermost.
+    /// Returns the allocation of exactly the block `cidr`. If there are several, as for a claim of a whole child pool,
+    /// returns the innermost.
     ///
     /// # Errors
     /// [`Rejection::TenantNotFound`], [`Rejection::AllocationNotFound`].
@@ -262,7 +262,7 @@ impl State {
         allocation_get(&self.store, tenant, space, cidr)
     }
 
-    /// The most recently released claim of that name whose block is retained or in its grace period.
+    /// Returns the most recently released claim named `claim` whose block is still retained or in its grace period.
     pub fn released_claim(&self, tenant: &Name, claim: &Name) -> Option<ClaimView> {
         released_claim(&self.store, tenant, claim)
     }
@@ -284,7 +284,7 @@ impl State {
         allocations_by_claim(&self.store, tenant, is_wanted, replanned_at, after, limit)
     }
 
-    /// Pools of all tenants, by name of the tenant and of the pool.
+    /// Lists the pools of all tenants that match a filter, in order of tenant name and pool name.
     pub fn pools_everywhere(
         &self,
         filter: &PoolFilter,
@@ -294,7 +294,7 @@ impl State {
         pools_everywhere(&self.store, filter, after, limit)
     }
 
-    /// The figures of all tenants' pools after a key, by tenant and name.
+    /// Lists the usage figures of all tenants' pools, for the metrics, in order of tenant name and pool name.
     pub fn pool_loads(
         &self,
         after: Option<&TenantKey<Name>>,
@@ -303,7 +303,7 @@ impl State {
         pool_loads(&self.store, after, limit)
     }
 
-    /// Claims of all tenants, by name of the tenant and of the claim.
+    /// Lists the claims of all tenants that match a filter, in order of tenant name and claim name.
     pub fn claims_everywhere(
         &self,
         filter: &ClaimFilter,
@@ -380,7 +380,8 @@ impl State {
         Ok(search_size(&self.store, tenant.transpose()?))
     }
 
-    /// The object that is currently at a search cursor; `None` unless it exists, belongs to that tenant and matches.
+    /// Returns the current view of the object at the search cursor `place`. `None` unless the object exists, belongs to
+    /// `tenant` and passes `matches`.
     pub fn found(
         &self,
         tenant: Option<&Name>,

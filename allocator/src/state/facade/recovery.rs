@@ -58,12 +58,13 @@ impl State {
         self.store.meta().restored_tail.as_deref()
     }
 
-    /// Whether the tenant's hosts are being asked for their addresses.
+    /// Whether the tenant has a roll call in progress, in which its CNI hosts are asked to report their pods'
+    /// addresses.
     pub fn has_roll_call(&self, tenant: &Name) -> bool {
         has_roll_call(&self.store, tenant)
     }
 
-    /// The restore that lost this revision; `None` unless only another cluster can have had the revision. Such a
+    /// Returns the restore in which `revision` was lost, or `None` if the revision can be this cluster's own. A lost
     /// revision lies in the range that a restore skipped, or far ahead, where another restore of the same backup began.
     pub fn restore_that_lost(&self, revision: u64) -> Option<&Restore> {
         restore_that_lost(&self.store, revision)
@@ -82,7 +83,7 @@ impl State {
         restore_to_version(&mut self.store, options, rules::NEWEST)
     }
 
-    /// Like [`State::restore`] in the release whose newest state version is `version`.
+    /// Like [`State::restore`], but behaves as the release whose newest state version is `version`.
     pub fn restore_to_version(&mut self, options: RestoreOptions, version: u32) -> Restored {
         restore_to_version(&mut self.store, options, version)
     }

@@ -38,7 +38,7 @@ impl State {
         self.store.clock()
     }
 
-    /// How many claims are held, over all tenants.
+    /// The number of active claims in all tenants.
     pub fn claims_total(&self) -> u64 {
         self.store.index().claims
     }
@@ -53,7 +53,7 @@ impl State {
         self.store.memory_use()
     }
 
-    /// The budgets that voters have reported, by node.
+    /// The memory budgets that the voters have reported, by node.
     pub fn memory_budgets(&self) -> &[MemoryBudget] {
         self.store.memory_budgets()
     }

@@ -19,11 +19,11 @@ use super::page::ListTenantScope;
 /// The parts of a filter of claims or allocations that an index can answer.
 pub(crate) struct IndexedFilter<'f> {
     pub(crate) owners: Option<OwnerMatch>,
-    /// A block that each wanted allocation overlaps.
+    /// If set, only allocations that overlap this block are wanted.
     pub(crate) block: Option<Prefix>,
-    /// The name or alias of the pool of each wanted allocation.
+    /// If set, only allocations in the pool with this name or alias are wanted.
     pub(crate) pool: Option<&'f Name>,
-    /// The space of each wanted allocation. It only narrows the search by `block`.
+    /// If set, only allocations in this space are wanted. The index search uses it only together with `block`.
     pub(crate) space: Option<&'f Name>,
 }
 
@@ -46,7 +46,7 @@ impl<I> Candidates<I> {
         search(&mut found).map(|()| found.ids)
     }
 
-    /// Counts steps that find no ID. Returns `None` if too few steps are left.
+    /// Deducts `count` steps for work that finds no ID. Returns `None` if too few steps are left.
     pub(crate) fn take_steps(&mut self, count: usize) -> Option<()> {
         self.steps_left = self.steps_left.checked_sub(count)?;
         Some(())
@@ -63,8 +63,9 @@ impl<I> Candidates<I> {
 }
 
 impl IndexedFilter<'_> {
-    /// The candidates among the allocations in a tenant's pools and those that the tenant has in other tenants' pools,
-    /// including range claims. Returns `None` if no index finds them in `steps_max` steps.
+    /// Uses the indexes to find the allocations that may match the filter, including range claims. It searches the
+    /// tenant's pools, and the tenant's allocations in other tenants' pools. Returns `None` if no index finds them in
+    /// `steps_max` steps.
     pub(crate) fn allocations(
         &self,
         store: &Store,
@@ -87,7 +88,8 @@ impl IndexedFilter<'_> {
                 add_allocations_of_pool(store, tenant, scope, name, found)
             })
         };
-        // A single address has the fewest candidates, and a wider block is the most costly to give up on.
+        // Try the index search by block first for a single address, which has the fewest candidates. Try it last for a
+        // wider block, where giving up wastes the most work.
         let address = self.block.filter(|block| block.is_single());
         (address.and_then(by_block))
             .or_else(|| self.owners.as_ref().and_then(by_owner))
@@ -96,7 +98,8 @@ impl IndexedFilter<'_> {
     }
 }
 
-/// The candidates among a tenant's pools. Returns `None` if no index finds them in `steps_max` steps.
+/// Uses the indexes to find the tenant's pools that may match `filter`. Returns `None` if no index finds them in
+/// `steps_max` steps.
 pub(super) fn candidate_pools(
     store: &Store,
     tenant: TenantId,
@@ -142,7 +145,7 @@ pub(super) fn selected_block(within: Option<Prefix>, contains: Option<Address>) 
     contains.map(Prefix::single).or(within)
 }
 
-/// The tenant's pool of that name, or its pools with that alias. The list is empty if there are none.
+/// Returns the tenant's pool named `name`, or its pools with that alias. The list is empty if there are none.
 pub(crate) fn pools_named(store: &Store, tenant: TenantId, name: &Name) -> Vec<PoolId> {
     pools_by_name_or_alias(store, tenant_name(store, tenant), name).unwrap_or_default()
 }
@@ -186,7 +189,7 @@ fn add_allocations_of_pool(
         add_allocations_in(store, id, None, found)?;
     }
     if scope == ListTenantScope::All {
-        // The name may also be that of another tenant's pool.
+        // Add the tenant's allocations in other tenants' pools too, because `name` may refer to one of those pools.
         found.add(cross_tenant_allocations(store, tenant))?;
     }
     Some(())
@@ -204,7 +207,7 @@ fn add_children_of_pool(
     }
     found.ids.retain(|id| store.pool(*id).tenant == tenant);
     if scope == ListTenantScope::All {
-        // The name may also be that of another tenant's pool.
+        // Add the tenant's child pools of other tenants' pools too, because `name` may refer to one of those parents.
         let mut guests = BTreeSet::new();
         for id in cross_tenant_allocations(store, tenant) {
             found.take_steps(1)?;
@@ -234,7 +237,8 @@ fn add_allocations_overlapping(
     found.add(elsewhere.allocations_overlapping(tenant, block))
 }
 
-/// Adds the pool's range claim, and its allocations that overlap `block`. Without a block, adds all of them.
+/// Adds to `found` the pool's range claim, and the pool's allocations that overlap `block`. If `block` is `None`, adds
+/// all of its allocations.
 fn add_allocations_in(
     store: &Store,
     pool: PoolId,

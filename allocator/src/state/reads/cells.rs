@@ -22,7 +22,8 @@ use crate::types::{Count, Name, Prefix, Rejection, add_counts, subtract_counts};
 /// Maximum number of trie nodes, child pools and exclusions that are visited for one cell. A /16 in which every other
 /// address is allocated takes about 1,040.
 const TRIE_STEPS_PER_CELL_MAX: u32 = 2_048;
-/// The same for all cells of a request together. It is enough for 256 such cells, and takes a few milliseconds.
+/// Maximum number of trie nodes, child pools and exclusions that are visited for all cells of one request. It is enough
+/// for 256 cells that are each a /16 with every other address allocated, and takes a few milliseconds.
 const TRIE_STEPS_PER_GRID_MAX: u32 = 270_000;
 
 /// Divides a CIDR of a pool into equal cells, and returns the content of each cell.
@@ -163,7 +164,8 @@ fn used_and_excluded_counts(
             break;
         }
         let below = store.pool_index(*child);
-        // A pool's counters cover all of its CIDRs, and also the private contents of other tenants' pools.
+        // Use the child's counters only if they describe just this block. They cover all of the child's CIDRs, and
+        // include the private contents of other tenants' pools.
         let has_counters =
             below.tries.len() == 1 && !store.index().cross_tenant.has_guest_pool_inside(*part);
         let (used_below, excluded_below) = if has_counters {

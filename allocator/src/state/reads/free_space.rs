@@ -87,8 +87,8 @@ fn free_blocks_of_length(
     limit: usize,
 ) -> Vec<Prefix> {
     let mut blocks = Vec::new();
-    // Every visited free block contains a block of this length, so the limit bounds the walk. If the length exceeded
-    // the family's number of bits, the walk would visit every free block and find nothing.
+    // Skip the tries if `length` exceeds the family's number of bits, or the walk would visit every free block and find
+    // nothing. For a valid length, each visited free block yields a result, so `limit` bounds the walk.
     let tries = index
         .tries
         .iter()

@@ -123,7 +123,7 @@ pub(crate) fn pools_list(
     Ok(builder.into_page(flow.is_break()))
 }
 
-/// Adds a tenant's pools after a name, until the page is full.
+/// Adds a tenant's matching pools whose names sort after `after` to the page, until the page is full.
 pub(super) fn list_tenant_pools(
     store: &Store,
     tenant: TenantId,
@@ -242,7 +242,7 @@ pub(crate) fn claims_list(
     Ok(builder.into_page(flow.is_break()))
 }
 
-/// Adds a tenant's claims after a name, until the page is full.
+/// Adds a tenant's matching claims whose names sort after `after` to the page, until the page is full.
 pub(super) fn list_tenant_claims(
     store: &Store,
     tenant: TenantId,

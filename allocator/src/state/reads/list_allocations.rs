@@ -49,7 +49,7 @@ pub(super) fn list_tenant_allocations(
     let indexed = IndexedFilter {
         owners: selected_owners(filter.owner.as_ref(), filter.owner_prefix.as_ref()),
         block: selected_block(filter.within, filter.contains),
-        // The scan reads only the named pools anyway.
+        // Do not use the index by pool, because the scan reads only the named pools anyway.
         pool: None,
         space: filter.space.as_ref(),
     };
@@ -61,7 +61,7 @@ pub(super) fn list_tenant_allocations(
             }
             ListTenantScope::All => holder_tenant(store, allocation) == tenant,
         };
-        // A range claim takes no space in its pool, so only the list of its owner has it.
+        // List a range claim only if the filter selects by owner, because such a claim takes no space in its pool.
         is_in_scope && (indexed.owners.is_some() || !allocation.is_range_claim())
     };
     let candidates = |steps_max| {
@@ -156,7 +156,8 @@ fn scan_tenant_allocations(
             list_pool_allocations(store, id, visibility, from, filter, builder)?;
         }
         if builder.row_count() == rows_before {
-            // A pool without rows counts as one, with a key after all of its allocations.
+            // Count a pool that yielded no rows as one examined row, so that many such pools also end the page. Its key
+            // sorts after all of the pool's allocations.
             if builder.is_full() {
                 return ControlFlow::Break(());
             }

@@ -1,11 +1,12 @@
-//! What a caller can test of a claim or pool before a list builds its view, which is far more costly.
+//! Cheap accessors to the stored fields of a claim or pool. A list's caller filters on them before the list builds a
+//! view, which costs far more.
 
 use crate::record::{Allocation, Claim, Pool, PoolId};
 use crate::state::find::last_pool_change;
 use crate::state::store::Store;
 use crate::types::{Labels, Name, Owner};
 
-/// The stored fields of a claim.
+/// Read access to a claim's stored fields, for filtering a list without building the claim's view.
 #[derive(Debug, Clone, Copy)]
 pub struct ClaimOutline<'s> {
     pub(crate) store: &'s Store,
@@ -13,7 +14,7 @@ pub struct ClaimOutline<'s> {
     pub(crate) claim: &'s Claim,
 }
 
-/// The stored fields of a pool.
+/// Read access to a pool's stored fields, for filtering a list without building the pool's view.
 #[derive(Debug, Clone, Copy)]
 pub struct PoolOutline<'s> {
     pub(crate) store: &'s Store,

@@ -13,10 +13,11 @@ use crate::types::{PAGE_VIEW_BYTES, Page, ViewBytes};
 /// many candidates in about a millisecond, and does so again for each page.
 const INDEX_STEPS_MAX: usize = 16_384;
 
-/// The scope of a list.
+/// Whether a list covers one tenant or all tenants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ListTenantScope {
-    /// One tenant. A pool name refers to its own pool, and other tenants' allocations in its pools are listed too.
+    /// The list covers a single tenant. A pool name refers to that tenant's pool, and other tenants' allocations in its
+    /// pools are listed too.
     Tenant,
     /// All tenants. A pool name matches in any tenant, and each allocation is listed once, under its holder's tenant.
     All,
@@ -30,7 +31,8 @@ pub(crate) struct ListPageBuilder<T, K> {
     bytes: u64,
     /// Key of the last row examined.
     last_key: Option<K>,
-    /// Whether the page has had its one search of up to [`INDEX_STEPS_MAX`] steps.
+    /// Whether this page has already tried the long index search of up to [`INDEX_STEPS_MAX`] steps. Each page tries it
+    /// only once.
     has_searched_far: bool,
 }
 
@@ -109,7 +111,7 @@ impl<T, K> ListPageBuilder<T, K> {
         K: Ord,
     {
         candidates.retain(|(key, _)| Some(key) > after);
-        // A heap orders only as many candidates as the page takes.
+        // Use a heap instead of sorting, so that only the candidates that fit on the page are put in order.
         let mut ordered: BinaryHeap<_> = candidates.into_iter().map(Reverse).collect();
         while let Some(Reverse((key, id))) = ordered.pop() {
             if self.is_full() {

@@ -16,7 +16,8 @@ use crate::types::{
 use super::list::pools_after;
 use super::list_everywhere::list_across_tenants;
 
-/// The figures of one pool. They mean the same as in a [`PoolView`](crate::view::PoolView).
+/// The usage figures of one pool, for the metrics. The fields mean the same as in a
+/// [`PoolView`](crate::view::PoolView).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoolLoad {
     /// The pool's tenant.

@@ -310,6 +310,6 @@ pub struct Seen<'a> {
     pub(crate) other_blocks: &'a [PoolBlock],
 }
 
-// Names of 0.2.0, which programs that use `ipam-client` may still have.
+// An alias for the name in release 0.2.0, which programs that depend on `ipam-client` may still use.
 #[doc(hidden)]
 pub use SearchCursor as SearchPlace;

@@ -13,14 +13,15 @@ use crate::types::Name;
 use super::list::{active_claims_after, pools_after};
 use super::list_by_claim::released_blocks_after;
 
-/// A tenant that has at least one in this many records reads them all. Skipping another tenant's record is several
-/// times cheaper than finding one's own in an index.
+/// A tenant counts as large if it has at least 1/`LARGE_TENANT_SHARE` of all records. A search in a large tenant scans
+/// all records, because skipping another tenant's record is several times cheaper than finding a record through an
+/// index.
 const LARGE_TENANT_SHARE: u64 = 4;
 
 /// The slots of the tables of pools and allocations that a search reads.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SearchScope {
-    /// `None` if the search reads all slots.
+    /// The slots of the searched tenant's own records. `None` if the search reads all slots.
     own: Option<TenantSlots>,
 }
 
@@ -40,7 +41,7 @@ struct TenantSlots {
 enum IndexPosition {
     Pools(Option<Name>),
     ActiveClaims(Option<Name>),
-    /// A claim name, and the rank among the released blocks of that name.
+    /// The index of released claims. The key is a claim name, and the rank among the released blocks of that name.
     ReleasedClaims(Option<(Name, u64)>),
 }
 
@@ -118,7 +119,8 @@ impl SearchScope {
         (self.complete()).map_or(Some(slot), |own| own.pools.first_from(slot))
     }
 
-    /// The same for the table of allocations.
+    /// Returns the first slot of the table of allocations that the search reads, from `slot` on. `None` if there is
+    /// none.
     pub(crate) fn next_allocation_slot(&self, slot: u32) -> Option<u32> {
         (self.complete()).map_or(Some(slot), |own| own.allocations.first_from(slot))
     }
@@ -134,8 +136,8 @@ impl SlotSet {
         Self(vec![0; words.expect("a table fits into memory")])
     }
 
-    /// Inserts the slots that the set has room for, and returns the key of the last entry. Any other slot is newer than
-    /// the snapshot.
+    /// Inserts the slot of each entry, and returns the key of the last entry. Skips slots beyond the set's capacity,
+    /// because those are newer than the search's snapshot.
     fn insert_all<K>(&mut self, entries: impl Iterator<Item = (K, u32)>) -> Option<K> {
         let mut last = None;
         for (key, slot) in entries {

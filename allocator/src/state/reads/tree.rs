@@ -21,7 +21,7 @@ pub(crate) fn pool_tree(store: &Store, tenant: &Name, pool: &Name) -> Result<Tre
     let mut index = 0_usize;
     while let Some((id, _)) = order.get(index) {
         let room = TREE_POOLS_MAX.saturating_sub(order.len());
-        // The contents of another tenant's child pool are private.
+        // Leave out the children of another tenant's pool, because its contents are private.
         let seen = store.pool(*id).tenant == owner;
         let room = if seen { room } else { 0 };
         let blocks = store.pool_index(*id).usage.children.iter();

@@ -31,8 +31,8 @@ impl Store {
         (gives && event.generation == generation).then_some(event)
     }
 
-    /// The generation counter at the time of an event, which stores only the low 32 bits. The counter jumps at a
-    /// restore, so the high bits of an earlier event come from the backup's last generation.
+    /// Reconstructs the full generation counter at the time of an event, which stores only the low 32 bits. The counter
+    /// jumps at a restore, so for an event before a restore the high bits come from the backup's last generation.
     fn generation_counter_at(&self, event: &Event) -> u64 {
         let mut restores = self.meta.restores.iter();
         let next = restores.find(|restore| event.revision < restore.revision);
@@ -40,8 +40,8 @@ impl Store {
         now.saturating_sub(u64::from(low_32_bits(now).wrapping_sub(event.given)))
     }
 
-    /// The allocation with that generation, if its first event is retained and it is still active or in its grace
-    /// period.
+    /// Returns the allocation with the given generation, if its first event is retained and it is still active or in
+    /// its grace period.
     pub(crate) fn live_allocation_by_generation(&self, generation: u64) -> Option<&Allocation> {
         let number = self
             .tables

@@ -108,7 +108,7 @@ impl Store {
         self.record_undo(UndoEntry::TextRemoved(slot, text));
     }
 
-    /// The event contents for a claim's allocation. `ends` says whether the event removes an allocation.
+    /// Builds an event of `kind` for the claim's allocation `id`. `ends` says whether the event removes an allocation.
     pub(crate) fn build_claim_event(
         &self,
         kind: EventKind,

@@ -23,7 +23,7 @@ pub(crate) struct NewEvent {
     pub(crate) pool: InternedStringId,
     pub(crate) generation: u64,
     pub(crate) allocation: AllocationId,
-    /// See [`crate::record::Event::ends`].
+    /// Whether the event removes an allocation; see [`crate::record::Event::ends`].
     pub(crate) ends: bool,
 }
 

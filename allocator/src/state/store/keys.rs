@@ -94,13 +94,13 @@ pub(crate) fn grace_block_name_key(allocation: &Allocation) -> IndexKey<'_> {
 /// The key of an allocation by its next deadline.
 pub(super) fn next_deadline_key(id: AllocationId, allocation: &Allocation) -> IndexKey<'static> {
     IndexKey {
-        // Above 0, so that a deadline at time 0 also sorts after the lowest key.
+        // Add 1, so that even id 0 with a deadline at time 0 sorts after the all-zero key from which searches start.
         tail: u64::from(id).saturating_add(1),
         ..IndexKey::from_number(allocation.next_deadline_ms().unwrap_or(u64::MAX))
     }
 }
 
-/// The key of an allocation by pool and end time.
+/// The key of an allocation by its pool, and by the end of its lease or grace period.
 pub(super) fn pool_expiry_key(id: AllocationId, allocation: &Allocation) -> IndexKey<'static> {
     let end_ms = allocation.lease_or_grace_end_ms().unwrap_or(u64::MAX);
     IndexKey {

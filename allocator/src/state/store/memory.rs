@@ -7,7 +7,7 @@ use super::Store;
 use super::index::usage::AddOrRemove;
 use super::tables::Tables;
 
-/// Sums of [`MemoryFootprint`]s.
+/// The state's estimated memory in bytes, as sums of the records' [`MemoryFootprint`]s.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[expect(clippy::struct_field_names, reason = "units go last")]
 pub(crate) struct MemoryCounts {
@@ -20,7 +20,7 @@ pub(crate) struct MemoryCounts {
 }
 
 impl MemoryCounts {
-    /// Counts all records.
+    /// Computes the totals from all records in the tables.
     pub(crate) fn from_tables(tables: &Tables) -> Self {
         let mut counts = Self::default();
         counts.add_records(table::TENANTS_TABLE_ID, tables.tenants.iter());

@@ -126,7 +126,8 @@ impl Txn<'_> {
     pub(crate) fn clear_recovery(&mut self) {
         let meta = &mut self.store.meta;
         meta.recovering = false;
-        // Drop the list of pools, because the metadata record is hashed again for the digest of every entry.
+        // Drop the list of recently written pools to keep the metadata record small, because that record is hashed
+        // again for the digest of every entry.
         if let Some(tail) = &mut meta.restored_tail {
             Arc::make_mut(tail).recent_pools = Vec::new();
         }

@@ -190,7 +190,7 @@ impl Store {
             history_built,
             rest_built,
         ] = &mut results;
-        // The longest jobs come first, so that the others fill the time until those end.
+        // List the longest jobs first, so that the shorter ones can run while the long ones finish.
         let jobs: [LoadJob<'_>; 5] = [
             Box::new(|| {
                 *names_built = (tables.allocations.iter())

@@ -1,4 +1,4 @@
-//! The pools to which a role confines the current command. `access::pool_limit` enforces the limit.
+//! The pools to which the caller's access role confines the current command. `access::pool_limit` enforces the limit.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -58,7 +58,7 @@ pub(crate) fn is_within_pool_limit(store: &Store, limit: Option<&PoolLimit>, id:
     limit.is_none_or(|limit| limit.contains(id, |id| store.tables.pools.get(id)))
 }
 
-/// Refuses the command with `cause` if it has a pool limit.
+/// Refuses the command with `cause` if the caller's access role is limited to certain pools.
 pub(crate) fn refuse_limited_role(
     limit: Option<&PoolLimit>,
     cause: PoolLimitCause,

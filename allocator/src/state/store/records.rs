@@ -77,8 +77,8 @@ impl Txn<'_> {
         self.store.tables.allocations.next_ids(count)
     }
 
-    /// Marks the gateways that a pool names or contains as changed, as a write of the pool does.
-    /// `take_changed_gateways` then returns them.
+    /// Marks the gateways that a pool uses or contains as changed, as a write of the pool does. `take_changed_gateways`
+    /// then returns them.
     pub(crate) fn mark_gateways_changed(&mut self, id: PoolId) {
         let root = self.store.pool_index(id).root_tenant;
         let Store { index, tables, .. } = self.store;

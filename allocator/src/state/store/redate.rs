@@ -50,8 +50,8 @@ macro_rules! rewrite {
 }
 
 impl Txn<'_> {
-    /// Sets the wall time back to the last stamp, and redates the records. `first` is the sequence number of the first
-    /// event to redate. The journal cannot undo this write.
+    /// Sets the wall time back to the last log entry's timestamp, and corrects the timestamps in the records. `first`
+    /// is the sequence number of the first event to correct. The undo journal cannot roll back this write.
     pub(crate) fn apply_time_correction(&mut self, correction: Correction, first: u64) {
         self.store.meta.clock.reset_wall_time_to_stamp();
         self.store.correct_timestamps(&correction, first);
@@ -63,7 +63,8 @@ impl Txn<'_> {
 }
 
 impl Store {
-    /// Redates the events from number `first` on, and every wall time in the other records that is wrong.
+    /// Corrects the timestamps of the events from sequence number `first` on, and every wrong wall time in the other
+    /// records.
     fn correct_timestamps(&mut self, correction: &Correction, first: u64) {
         for number in first..self.tables.events.next_sequence_number() {
             let Some(event) = self.tables.events.get(number) else {

@@ -19,7 +19,7 @@ use super::journal::UndoEntry;
 use super::txn::Txn;
 
 impl Txn<'_> {
-    /// Keeps `before`, the record that the allocation at `id` has just replaced, if the write edited the claim.
+    /// Saves `before` in the history, if the write that has just replaced it at the allocation `id` edited the claim.
     pub(super) fn keep_edited_claim(&mut self, before: &Allocation, id: AllocationId) {
         let after = self.store.tables.allocation(id);
         let (Some(old), Some(new)) = (before.claim(), after.claim()) else {
@@ -30,7 +30,7 @@ impl Txn<'_> {
         let is_edited = old.extras != new.extras
             || old.asked != new.asked
             || old.requested_lifecycle() != new.requested_lifecycle()
-            // A recovery may rewrite the following values.
+            // Also compare the values below, because a recovery may rewrite them.
             || times(before) != times(after)
             || before.length_before_growth() != after.length_before_growth()
             || confirmation(before).is_some_and(|revision| Some(revision) != confirmation(after))
@@ -43,10 +43,11 @@ impl Txn<'_> {
         }
     }
 
-    /// Keeps a pool that was just replaced or removed.
+    /// Saves the old record of a pool in the history, after the pool was replaced or removed.
     pub(super) fn keep_replaced_pool(&mut self, id: PoolId, before: &Pool) {
-        // Ignore changes of the closure and the slice record. A restore closes and opens every pool, and each write of
-        // a slice changes its pool, so copies of those pools would displace the rest of the history.
+        // Do not save the pool if only its closed state or its slice record changed. A restore closes and opens every
+        // pool, and each write of a `SliceConfig` changes its pool, so those copies would displace the rest of the
+        // history.
         let is_same = |after: &Pool| {
             *before
                 == Pool {
@@ -68,7 +69,7 @@ impl Txn<'_> {
         }
     }
 
-    /// Keeps a pool's own reservation that was just removed.
+    /// Saves in the history a pool's own reservation that was just removed.
     pub(super) fn keep_removed_reservation(&mut self, before: &Allocation) {
         let pool = self.store.tables.pool(before.pool);
         let record = ReplacedRecord::Reservation(

@@ -132,7 +132,8 @@ impl Store {
         self.record_undo(UndoEntry::PoolContentSet(pool, before));
     }
 
-    /// Whether a pool of single addresses has free addresses, but skips all of them.
+    /// Whether a pool of single addresses still has free addresses, but only ones that it never chooses for a host,
+    /// such as a name server's.
     pub(crate) fn are_all_free_addresses_skipped(&self, id: PoolId) -> bool {
         let (pool, free) = (
             self.tables.pool(id),

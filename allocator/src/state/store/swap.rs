@@ -1,4 +1,4 @@
-//! Exchanges many pools and allocations in one write, for changes of the plan.
+//! Exchanges many pools and allocations in one write, for changes of the address plan.
 //!
 //! If such a change wrote one record at a time, the states in between would violate the invariants. The write therefore
 //! has three steps: take the old records out of the indexes, exchange all records, and index the new records. A swap
@@ -13,7 +13,8 @@ use super::tables::RecordSwap;
 use super::txn::Txn;
 
 impl Txn<'_> {
-    /// Exchanges the records. The result must satisfy invariants 1 to 3 of [`crate::state`].
+    /// Stores and removes all records of `swap` in one write. The result must satisfy invariants 1 to 3 of
+    /// [`crate::state`].
     pub(crate) fn swap_records(&mut self, mut swap: RecordSwap) {
         let lifted = self
             .store

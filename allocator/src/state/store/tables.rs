@@ -80,7 +80,7 @@ impl Tables {
         self.suspects.get(id).expect("the suspect exists")
     }
 
-    /// The interned text with that id. `None` stands for the empty text.
+    /// Returns the interned text with the given id. The id `None` stands for the empty text.
     pub(crate) fn text(&self, id: InternedStringId) -> &str {
         match id {
             None => "",

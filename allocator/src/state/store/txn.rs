@@ -1,4 +1,4 @@
-//! The transaction of one command. The other files of the store add its writes.
+//! The transaction of one command. The other files of the store add the write methods to `Txn`.
 
 use crate::types::{Answer, Outcome, Rejection, Swept};
 
@@ -19,11 +19,12 @@ pub(crate) struct Txn<'a> {
     pool_limit: Option<PoolLimit>,
     /// Whether the command has created its revision.
     pub(super) has_new_revision: bool,
-    /// The ordinal of the next event of that revision.
+    /// The ordinal that the next event of the command's revision gets.
     pub(super) ordinal: u32,
     /// The expirations that the command has processed.
     pub(super) swept: Swept,
-    /// The number of allocations that the command ended and then rolled back, because that did not help it.
+    /// The number of expired allocations that the command ended to make room, and then restored because the command
+    /// still failed.
     swept_rolled_back: usize,
 }
 
@@ -67,7 +68,8 @@ impl<'a> Txn<'a> {
         }
     }
 
-    /// Ends the transaction. A debug build checks that the command left no derived state unsettled.
+    /// Ends the transaction. A debug build checks that every savepoint is closed, and that the reservations of changed
+    /// gateways were updated.
     pub(crate) fn finish(self) {
         debug_assert!(!self.store.is_journaling, "every savepoint is closed");
         debug_assert!(
@@ -85,7 +87,7 @@ impl<'a> Txn<'a> {
         self.actor
     }
 
-    /// Makes a change whose events name another actor than the command's.
+    /// Runs `change` so that its events name `actor` instead of the command's actor.
     pub(crate) fn with_actor(&mut self, actor: RequestActor<'a>, change: impl FnOnce(&mut Self)) {
         let own = core::mem::replace(&mut self.actor, actor);
         change(self);

@@ -403,7 +403,8 @@ fn verify_events(store: &Store) -> Result<(), VerifyFailure> {
         check_invariant(ordered, 9, || format!("event {number} is out of order"))?;
         before = Some(event.id());
         if event.ends {
-            // The event `Returned` ends the block's previous allocation, which has an older generation.
+            // A `Returned` event ends the block's previous allocation, so expect a record with an older generation for
+            // it.
             let has_record = ended.next().is_some_and(|(_, ended)| {
                 (event.kind == EventKind::Returned && ended.generation < event.generation)
                     || ended.generation == event.generation

@@ -7,7 +7,7 @@ use crate::state::store::Store;
 use super::{VerifyFailure, check_invariant};
 
 /// Checks that each pool's status says whether the pool is exhausted and whether it violates its policy (invariant 26).
-/// The times since when cannot be recomputed.
+/// The timestamps in the status are not checked, because they cannot be recomputed.
 pub(crate) fn verify_pool_statuses(store: &Store) -> Result<(), VerifyFailure> {
     for (id, pool) in store.tables().pools.iter() {
         let status = store.tables().pool_statuses.get(id);

@@ -107,7 +107,7 @@ pub(crate) fn claim_view_without_pool(
     }
 }
 
-/// The claim's view of an ended allocation; `None` if the allocation belonged to a child pool.
+/// Builds a claim view from an ended allocation. `None` if the allocation belonged to a child pool.
 pub(crate) fn ended_allocation_claim_view(
     store: &Store,
     ended: &EndedAllocation,
@@ -129,8 +129,9 @@ pub(crate) fn ended_allocation_claim_view(
         expires_at_ms: None,
         expiring_since_ms: None,
         released_at_ms: Some(ended.until_ms),
-        // Without a grace period, the block was free as soon as the allocation ended. With a grace period, that period
-        // has since ended or the block was returned to its holder, so no reclaim is due.
+        // Set a reclaim time only if there was no grace period, because the block was then free as soon as the
+        // allocation ended. A grace period has since ended or the block was returned to its holder, so no reclaim is
+        // due.
         reclaim_at_ms: kept.is_none().then_some(ended.until_ms),
         moved: kept.and_then(|grace| grace.moved.then_some(true)),
         ..claim_view_without_pool(
@@ -143,8 +144,8 @@ pub(crate) fn ended_allocation_claim_view(
     })
 }
 
-/// The view of the released claim with that name and generation; `None` if it is neither in its grace period nor in the
-/// history.
+/// The view of the released claim with the given name and generation; `None` if it is neither in its grace period nor
+/// in the history.
 pub(crate) fn ended_claim_view(
     store: &Store,
     tenant: TenantId,
@@ -171,7 +172,7 @@ pub(crate) fn ended_claim_view(
     }
 }
 
-/// The not-found rejection for a claim, with the last allocation of that name if it is known.
+/// The not-found rejection for a claim, with the last allocation of a claim named `name` if one is known.
 pub(crate) fn claim_not_found_rejection(store: &Store, tenant: TenantId, name: &Name) -> Rejection {
     let kept = store
         .index()

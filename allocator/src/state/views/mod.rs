@@ -111,7 +111,8 @@ pub(super) fn effective_network_config(store: &Store, pool: &Pool) -> NetworkCon
     inherited_network_config(pool_and_ancestors(store.tables(), pool))
 }
 
-/// Who requested the allocation with that generation; `None` if the event that began it is no longer retained.
+/// Returns who requested the allocation with the given generation. `None` if the event that began the allocation is no
+/// longer retained.
 pub(super) fn allocation_start_requester(store: &Store, generation: u64) -> Option<Asker> {
     store
         .allocation_start_event(generation)
@@ -126,7 +127,7 @@ pub(super) fn requester_of_event(store: &Store, event: &Event) -> Asker {
 }
 
 /// The effective network configuration of the first pool of `lineage`, which is a pool and its ancestors. If the
-/// parameters are inherited, the field `vlan` of a nearer pool overrides their key `vlan`.
+/// network parameters come from an ancestor, the field `vlan` of a nearer pool overrides the parameter `vlan`.
 pub(super) fn inherited_network_config<'p>(
     lineage: impl Iterator<Item = &'p Pool>,
 ) -> NetworkConfig {

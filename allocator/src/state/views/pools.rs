@@ -90,8 +90,8 @@ pub(crate) fn pool_fullness(store: &Store, id: PoolId) -> Fullness {
         .checked_sub(add_counts(planned, usage.placed))
         .unwrap_or_default();
     let is_site = !planned.is_zero();
-    // A host gets another block when its block is full, so only the parent can run out. A site (a pool with planned
-    // child pools) has no fullness until claims use it.
+    // Report no fullness for a host's block: the host gets another block when this one is full, so only the parent can
+    // run out. Nor for a site (a pool with planned child pools) until claims use it.
     if pool.is_host_block() || (is_site && used.is_zero()) {
         return Fullness::default();
     }
@@ -243,7 +243,7 @@ pub(crate) fn pool_address_capacity(index: &PoolIndex) -> Capacity {
     }
 }
 
-/// (allocated + released) / (total − reserved) in ten-thousandths, rounded down.
+/// A pool's utilization, (allocated + released) / (total − reserved), in ten-thousandths and rounded down.
 pub(crate) fn utilization_e4(capacity: &Capacity) -> u32 {
     add_counts(capacity.allocated, capacity.released)
         .ratio_in_basis_points(subtract_counts(capacity.total, capacity.reserved))

@@ -7,10 +7,11 @@ use crate::types::{Name, Prefix};
 
 use super::usage::AddOrRemove;
 
-/// The pools that have an alias, by the alias's first block in each.
+/// The pools that have one alias. Each entry is the alias's first block in a pool and that pool's id, so the pools are
+/// in address order.
 type AliasedPools = BTreeSet<(Option<Prefix>, PoolId)>;
 
-/// The pools behind each alias of each tenant.
+/// Maps a tenant and an alias to the pools that have the alias.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct AliasIndex(BTreeMap<(TenantId, Name), AliasedPools>);
 

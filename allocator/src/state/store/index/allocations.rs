@@ -96,7 +96,8 @@ impl StateIndexes {
             .expect("an allocation is in the trie of its pool");
     }
 
-    /// Removes an allocation from the claim indexes before it changes. Its block, pool and tenant must not change.
+    /// Removes a claim's allocation from the claim indexes before the allocation changes. The change must keep the
+    /// block, pool and tenant.
     pub(crate) fn allocation_change_begin(&mut self, id: AllocationId, allocation: &Allocation) {
         let claim = allocation
             .claim()
@@ -194,7 +195,8 @@ impl StateIndexes {
         self.lifecycle.remove(id, allocation);
     }
 
-    /// Updates the subtree usage of a pool and its ancestors, of which there are at most 16.
+    /// Adds `part` to the subtree usage of the pool `next` and its ancestors, or subtracts it. That is at most 16
+    /// pools.
     pub(super) fn update_subtree_usage(
         &mut self,
         tables: &Tables,

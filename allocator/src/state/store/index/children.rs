@@ -1,4 +1,5 @@
-//! Counts the blocks of each pool's child pools, apart by whether an operator planned them or claims carved them.
+//! Counts the blocks of each pool's child pools, separately for pools that an operator planned and pools that were
+//! carved for claims.
 
 use alloc::collections::BTreeMap;
 
@@ -7,11 +8,11 @@ use crate::types::{Count, add_counts};
 
 use super::usage::AddOrRemove;
 
-/// How a child pool came about.
+/// Whether an operator created a child pool, or ipamd created it for a claim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ChildKind {
     Planned,
-    /// A host's block, or the pool of a class.
+    /// A pool that ipamd created for a claim: a host's block, or the pool of a class.
     Carved,
 }
 
@@ -39,7 +40,8 @@ impl ChildBlockIndex {
         }
     }
 
-    /// The addresses in a pool's planned children. `bits` is the width of its addresses.
+    /// The number of addresses in the child pools that an operator created in `parent`. `bits` is the address width, 32
+    /// or 128.
     pub(crate) fn planned_addresses(&self, parent: PoolId, bits: u8) -> Count {
         self.blocks_by_length(parent, ChildKind::Planned)
             .filter_map(|(length, blocks)| {
@@ -48,7 +50,8 @@ impl ChildBlockIndex {
             .fold(Count::ZERO, add_counts)
     }
 
-    /// The prefix length of the smallest block that claims have carved from a pool.
+    /// The prefix length of the smallest child pool block that was carved from `parent` for claims. `None` if there is
+    /// none.
     pub(crate) fn carved_length(&self, parent: PoolId) -> Option<u8> {
         self.blocks_by_length(parent, ChildKind::Carved)
             .next_back()

@@ -9,7 +9,8 @@ use crate::types::{Family, Labels, Name, len_to_u64};
 
 use super::usage::AddOrRemove;
 
-/// A class by tenant and name. A pool may offer a class that does not exist.
+/// Identifies a class by tenant and name. It does not use the class's id, because a pool may offer a class that does
+/// not exist.
 type ClassKey = (TenantId, Name);
 
 /// Classes by name, with their pools and claims. No map has an empty entry.
@@ -17,13 +18,13 @@ type ClassKey = (TenantId, Name);
 pub(crate) struct ClassIndex {
     names: BTreeMap<TenantId, BTreeMap<Name, ClassId>>,
     defaults: BTreeMap<(TenantId, Family), BTreeMap<Name, ClassId>>,
-    /// The pools that offer a class, by priority and name.
+    /// For each class, the pools that offer it, ordered by pool priority and name.
     offers: BTreeMap<ClassKey, BTreeMap<(u16, Name), PoolId>>,
-    /// A class's carved pools by scope.
+    /// For each class, its carved pools by scope.
     carved_pools: BTreeMap<ClassKey, BTreeMap<Labels, PoolId>>,
-    /// The number of a class's claims, including those in a grace period.
+    /// For each class, the number of its claims, including those in a grace period.
     claims: BTreeMap<ClassKey, u64>,
-    /// The range claims by the pool that they hold.
+    /// Maps a carved pool to the range claim that holds the whole pool.
     ranges: BTreeMap<PoolId, AllocationId>,
 }
 
@@ -32,7 +33,7 @@ impl ClassIndex {
         self.names.get(&tenant)?.get(name).copied()
     }
 
-    /// A tenant's classes after a name, in order.
+    /// Iterates over a tenant's classes whose names sort after `after`, in order of name.
     pub(crate) fn classes_after<'a>(
         &'a self,
         tenant: TenantId,
@@ -45,7 +46,7 @@ impl ClassIndex {
             .map(|(_, id)| *id)
     }
 
-    /// The first default class of a family, by name.
+    /// The tenant's default class for an address family. If there are several, the first by name.
     pub(crate) fn default_class(&self, tenant: TenantId, family: Family) -> Option<ClassId> {
         let defaults = self.defaults.get(&(tenant, family))?;
         defaults.values().next().copied()
@@ -145,7 +146,7 @@ impl ClassIndex {
         }
     }
 
-    /// Counts a claim that is added or removed.
+    /// Updates the claim count of a claim's class, and the map of range claims, when the claim is added or removed.
     pub(crate) fn add_or_remove_claim(
         &mut self,
         id: AllocationId,

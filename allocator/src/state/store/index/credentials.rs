@@ -12,7 +12,7 @@ pub(crate) struct CredentialIndex {
     pub(crate) names: BTreeMap<(CredentialKind, Name), CredentialId>,
     pub(crate) bearers: BTreeMap<Bearer, CredentialId>,
     pub(crate) serials: BTreeMap<u64, CredentialId>,
-    /// By expiry time.
+    /// The credentials that expire, as (expiry wall time, id), earliest first.
     pub(crate) by_expiry: BTreeSet<(u64, CredentialId)>,
 }
 

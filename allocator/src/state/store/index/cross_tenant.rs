@@ -13,12 +13,13 @@ use super::usage::AddOrRemove;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct CrossTenantIndex {
     allocations: BTreeSet<(TenantId, Prefix, AllocationId)>,
-    /// The blocks of the child pools among them, of all tenants and spaces.
+    /// The blocks of the child pools whose parent belongs to another tenant, across all tenants and spaces.
     guest_pools: BTreeSet<(Prefix, AllocationId)>,
 }
 
 impl CrossTenantIndex {
-    /// Adds or removes an allocation.
+    /// Adds an allocation in `pool` to the index, or removes it. The tuple is the holder's tenant, the block and the
+    /// id. An allocation in its holder's own pool is not indexed.
     pub(crate) fn add_or_remove_allocation(
         &mut self,
         tables: &Tables,
@@ -58,13 +59,13 @@ impl CrossTenantIndex {
         }
     }
 
-    /// Whether, in any space, a pool inside this block belongs to another tenant than its parent.
+    /// Whether `block` contains, in any space, a child pool whose parent belongs to another tenant.
     pub(crate) fn has_guest_pool_inside(&self, block: Prefix) -> bool {
         let first = self.guest_pools.range((block, AllocationId::MIN)..).next();
         first.is_some_and(|(guest, _)| block.contains(*guest))
     }
 
-    /// A tenant's allocations after the given one, by address.
+    /// A tenant's allocations in other tenants' pools that sort after `after`, in address order.
     pub(crate) fn allocations_after(
         &self,
         tenant: TenantId,
@@ -80,7 +81,7 @@ impl CrossTenantIndex {
             .map(|(_, block, id)| (*block, *id))
     }
 
-    /// A tenant's allocations inside a block, by address.
+    /// A tenant's allocations in other tenants' pools that lie inside `block`, in address order.
     pub(crate) fn allocations_inside(
         &self,
         tenant: TenantId,
@@ -92,7 +93,7 @@ impl CrossTenantIndex {
             .map(|(.., id)| *id)
     }
 
-    /// A tenant's allocations that contain a block or lie inside it.
+    /// A tenant's allocations in other tenants' pools that contain `block` or lie inside it.
     pub(crate) fn allocations_overlapping(
         &self,
         tenant: TenantId,
@@ -105,7 +106,8 @@ impl CrossTenantIndex {
         (around.into_iter().flatten()).chain(self.allocations_inside(tenant, block))
     }
 
-    /// A tenant's allocations that contain a block, the widest first. Costs one lookup per prefix length.
+    /// A tenant's allocations in other tenants' pools that contain `block`, the widest first. Costs one lookup per
+    /// prefix length.
     pub(crate) fn allocations_containing(
         &self,
         tenant: TenantId,

@@ -11,11 +11,11 @@ use super::usage::AddOrRemove;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct EditIndex {
-    /// Replaced records, by key and sequence number.
+    /// The old records that changes have replaced, as (lookup key, sequence number in the table `replaced`).
     pub(crate) replaced: BTreeSet<(ReplacedKey, u64)>,
-    /// The events of edits of claims, by generation and sequence number.
+    /// The events of claim edits, as (the claim's generation, the event's sequence number).
     pub(crate) claim_edits: BTreeSet<(u64, u64)>,
-    /// The events of pools, by tenant, name and sequence number.
+    /// The events of pools, as (tenant name, pool name, the event's sequence number).
     pub(crate) pool_events: BTreeSet<(InternedStringId, InternedStringId, u64)>,
 }
 
@@ -49,7 +49,8 @@ impl EditIndex {
             EventKind::ClaimChanged => {
                 update(&mut self.claim_edits, (event.generation, number), step);
             }
-            // These accompany another event of the pool.
+            // Do not index the events of added and removed blocks, because each accompanies another event of the same
+            // pool.
             EventKind::PoolBlockAdded | EventKind::PoolBlockRemoved => {}
             kind if kind.concerns() == Some(WatchedKind::Pool) => {
                 update(
@@ -88,14 +89,14 @@ impl EditIndex {
         }
     }
 
-    /// The records with a key that were replaced after a revision, oldest first.
+    /// Iterates over the old records under `key` that were replaced after `revision`, oldest first.
     pub(crate) fn replaced_after<'s>(
         &'s self,
         tables: &'s Tables,
         key: ReplacedKey,
         revision: u64,
     ) -> impl DoubleEndedIterator<Item = &'s Replaced> {
-        // Most keys have no record, and then need no search for the revision.
+        // Skip the binary search for the revision if the key has no record, as most keys have none.
         let has_any = self
             .replaced
             .range((key.clone(), 0)..)

@@ -10,25 +10,25 @@ use crate::record::{EndedAllocation, EndedHolder, InternedStringId, Tenant};
 use crate::state::store::tables::Tables;
 use crate::types::{Name, Owner, Prefix};
 
-/// The ended allocations, identified by their sequence number, so those with one key are in the order in which they
-/// ended.
+/// Indexes of the ended allocations in the history. Each entry has the record's sequence number, so the entries under
+/// one key are in the order in which the allocations ended.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct EndedAllocationIndex {
-    /// By the hash of a claim's tenant and name.
+    /// The ended allocations of claims, as (hash of the tenant and claim name, sequence number).
     names: BTreeSet<(u64, u64)>,
     generations: BTreeMap<u64, u64>,
     blocks: BTreeSet<(TenantAndSpaceIds, Prefix, u64)>,
-    /// Those in another tenant's pool, by the holder's tenant and block.
+    /// The allocations that ended in another tenant's pool, as (holder's tenant, block, sequence number).
     cross_tenant: BTreeSet<(InternedStringId, Prefix, u64)>,
     /// The ended allocations that had an owner, by the owner's hash and the holder's tenant.
     owners: BTreeSet<(u32, InternedStringId, u64)>,
-    /// By the name and the tenant of the pool.
+    /// All ended allocations, as (pool name, pool's tenant, sequence number).
     pools: BTreeSet<(InternedStringId, InternedStringId, u64)>,
-    /// The size that they count against the history's byte limit.
+    /// The total bytes that the ended allocations count against the history's byte limit.
     pub(crate) bytes: u64,
 }
 
-/// The tenant and the routing domain of a pool.
+/// The interned names of a pool's tenant and space.
 type TenantAndSpaceIds = (InternedStringId, InternedStringId);
 
 /// The ID that sorts after those of all interned strings.
@@ -77,7 +77,7 @@ fn numbers_of_overlapping_blocks<K: Ord + Copy>(
 }
 
 impl EndedAllocationIndex {
-    /// The newest ended allocation with the name of a tenant's claim.
+    /// The most recently ended allocation of the tenant's claims named `name`.
     pub(crate) fn newest_by_claim_name<'t>(
         &self,
         tables: &'t Tables,
@@ -101,7 +101,8 @@ impl EndedAllocationIndex {
             .filter(move |ended| ended.tenant_serial == serial && ended.holder_name() == name)
     }
 
-    /// The ended allocations of the claims with this name, and of any claim whose name has the same hash.
+    /// The sequence numbers of the ended allocations of the tenant's claims named `name`. Includes any claim whose name
+    /// has the same hash.
     pub(crate) fn numbers_of_claim(
         &self,
         tenant: InternedStringId,
@@ -112,7 +113,8 @@ impl EndedAllocationIndex {
         found.map(|(_, number)| *number)
     }
 
-    /// The ended allocations of an owner, and of any owner with the same hash, in one tenant or in all.
+    /// The sequence numbers of an owner's ended allocations, in one tenant or, with `None`, in all. Includes any owner
+    /// with the same hash.
     pub(crate) fn numbers_of_owner(
         &self,
         tenant: Option<InternedStringId>,
@@ -121,7 +123,8 @@ impl EndedAllocationIndex {
         numbers_of_key(&self.owners, owner_hash(owner), tenant)
     }
 
-    /// The allocations that have ended in a pool that had this name then, in one tenant or in all.
+    /// The sequence numbers of the allocations that ended in a pool that was named `pool` at the time, in one tenant
+    /// or, with `None`, in all.
     pub(crate) fn numbers_of_pool(
         &self,
         tenant: Option<InternedStringId>,
@@ -130,7 +133,7 @@ impl EndedAllocationIndex {
         numbers_of_key(&self.pools, pool, tenant)
     }
 
-    /// The allocations that have ended in a tenant's pools.
+    /// The sequence numbers of the allocations that have ended in a tenant's pools.
     pub(crate) fn numbers_in_pools_of(
         &self,
         tenant: InternedStringId,
@@ -140,7 +143,7 @@ impl EndedAllocationIndex {
         self.blocks.range(first..=last).map(|(.., number)| *number)
     }
 
-    /// The allocations that have ended in the pools of a tenant and space, and that overlap a block.
+    /// The sequence numbers of the ended allocations that overlap `block`, in the pools of one tenant and space.
     pub(crate) fn numbers_overlapping(
         &self,
         scope: TenantAndSpaceIds,
@@ -149,7 +152,7 @@ impl EndedAllocationIndex {
         numbers_of_overlapping_blocks(&self.blocks, scope, block)
     }
 
-    /// The ended allocations that a tenant had in other tenants' pools.
+    /// The sequence numbers of the ended allocations that a tenant had in other tenants' pools.
     pub(crate) fn cross_tenant_numbers(
         &self,
         tenant: InternedStringId,
@@ -158,7 +161,8 @@ impl EndedAllocationIndex {
         self.cross_tenant.range(all).map(|(.., number)| *number)
     }
 
-    /// The ended allocations that a tenant had in other tenants' pools, and that overlap a block.
+    /// The sequence numbers of the ended allocations that a tenant had in other tenants' pools, and that overlap
+    /// `block`.
     pub(crate) fn cross_tenant_numbers_overlapping(
         &self,
         tenant: InternedStringId,
@@ -214,7 +218,7 @@ impl EndedAllocationIndex {
         self.bytes = self.bytes.saturating_sub(ended.history_size_bytes());
     }
 
-    /// A block's ended allocations, from a sequence number on.
+    /// The sequence numbers, from `first` on, of the ended allocations of exactly `block` in one tenant and space.
     pub(crate) fn sequence_numbers_of_block(
         &self,
         scope: TenantAndSpaceIds,
@@ -241,7 +245,8 @@ impl EndedAllocationIndex {
         core::iter::successors(after(&(tenant.flatten(), None)), after)
     }
 
-    /// A block's ended allocations that a tenant had in other tenants' pools, from a sequence number on.
+    /// The sequence numbers, from `first` on, of the ended allocations of exactly `block` that a tenant had in other
+    /// tenants' pools.
     pub(crate) fn cross_tenant_numbers_of_block(
         &self,
         tenant: InternedStringId,

@@ -1,7 +1,8 @@
-//! The index of gateways: which pools use an address as their gateway, and for which addresses that may have changed.
+//! The index of gateways: which pools use an address as their gateway, and which addresses may need their reservation
+//! updated.
 //!
-//! Every write of a pool passes through here, so no command has to know how it affects gateways. `state::pools::gateway_reservations`
-//! then updates the reservations of the changed addresses.
+//! Every write of a pool passes through here, so no command has to know how it affects gateways.
+//! `state::pools::gateway_reservations` then updates the reservations of the changed addresses.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::iter;
@@ -19,16 +20,18 @@ pub(crate) type TenantSpaceAddress = (TenantId, Name, Address);
 /// The gateways of all pools.
 #[derive(Debug, Default)]
 pub(crate) struct GatewayIndex {
-    /// Each gateway with a pool that uses it, under that pool's tenant and under the tenant of its root.
+    /// Maps a gateway address and a pool that uses it to the gateway's role, current or former. Each pair is entered
+    /// under the pool's tenant, and under the tenant of its root pool.
     pub(crate) pools_by_gateway: BTreeMap<(TenantSpaceAddress, PoolId), GatewayRole>,
-    /// The gateways of the pools whose root belongs to another tenant, under the tenant of that root.
+    /// The gateways of the pools whose root pool belongs to another tenant, entered under the root pool's tenant.
     pub(crate) guest_gateways: BTreeSet<(TenantSpaceAddress, PoolId)>,
     /// The addresses whose reservations may be out of date.
     pub(crate) dirty_addresses: BTreeSet<TenantSpaceAddress>,
 }
 
 impl GatewayIndex {
-    /// Adds or removes a pool whose root belongs to the tenant `root`.
+    /// Adds a pool's gateways to the index or removes them, and marks the affected addresses as dirty. `root` is the
+    /// tenant of the pool's root pool.
     pub(crate) fn add_or_remove_pool(
         &mut self,
         tables: &Tables,
@@ -40,8 +43,8 @@ impl GatewayIndex {
         self.mark_gateways_changed(tables, pool, root);
     }
 
-    /// Replaces a pool with its edited version, and marks the gateways that the edit can affect. These are seldom all
-    /// gateways inside the pool, of which the root of many sites has thousands.
+    /// Updates the index after a pool's edit, and marks as dirty only the gateways that the edit can affect. Marking
+    /// all gateways inside the pool would be slow, because the root of many sites has thousands.
     pub(super) fn replace_pool(
         &mut self,
         tables: &Tables,
@@ -50,7 +53,8 @@ impl GatewayIndex {
         root: TenantId,
     ) {
         let has_new_sharing = before.spec.shared_with != after.spec.shared_with;
-        // Sharing decides only about the gateways of other tenants. In a guest's pool, that may be any gateway.
+        // A change of sharing affects only other tenants' gateways. If the pool itself lies under another tenant's root
+        // pool, that can be any gateway, so mark them all.
         let affects_all = before.defaults_to_single_address() != after.defaults_to_single_address()
             || (has_new_sharing && after.tenant != root);
         for (pool, other, step) in [
@@ -95,12 +99,13 @@ impl GatewayIndex {
         }
     }
 
-    /// Marks the gateways that a pool names or contains as changed.
+    /// Marks as dirty the gateways that a pool or its ancestors use, and all gateways inside the pool.
     pub(crate) fn mark_gateways_changed(&mut self, tables: &Tables, pool: &Pool, root: TenantId) {
         self.mark_named_and_contained(tables, pool, root, |_| true);
     }
 
-    /// Marks the gateways that a pool or an ancestor names, and those inside the pool's affected blocks.
+    /// Marks as dirty the gateways that a pool or its ancestors use, and the gateways inside the pool's blocks that
+    /// `is_affected` accepts.
     fn mark_named_and_contained(
         &mut self,
         tables: &Tables,
@@ -121,7 +126,8 @@ impl GatewayIndex {
                 .flat_map(|above| above.spec.network_config.next_hops()),
         );
         for block in &pool.blocks {
-            // An ancestor's gateway decides where the same gateway of a descendant applies.
+            // Mark the ancestors' gateways too, because an ancestor's gateway decides where the same gateway of a
+            // descendant applies.
             addresses.extend(
                 pool_and_ancestors(tables, pool)
                     .filter_map(|above| above.block_containing(block.cidr)?.gateway),
@@ -141,7 +147,7 @@ impl GatewayIndex {
         }
     }
 
-    /// The gateways in a block of a tenant's space, each with a pool that uses it, or did.
+    /// The gateways inside `block` in a tenant's space, each with a pool that uses or formerly used it, and its role.
     pub(crate) fn gateways_in_block(
         &self,
         tenant: TenantId,
@@ -156,7 +162,7 @@ impl GatewayIndex {
     }
 }
 
-/// A pool and its ancestors, upwards. It ends even if the records are corrupt.
+/// Iterates over a pool and its ancestors, up to the root. Stops after 255 pools, in case corrupt records form a cycle.
 pub(crate) fn pool_and_ancestors<'t>(
     tables: &'t Tables,
     pool: &'t Pool,

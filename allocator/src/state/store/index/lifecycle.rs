@@ -12,7 +12,7 @@ use crate::state::store::keys::{
 use crate::state::store::tables::{InconsistencyReason, Tables};
 use crate::types::{Name, Prefix};
 
-/// The indexes of leases and grace periods. A claim that has neither is in none of them.
+/// The indexes of claim leases and grace periods. A claim without a lease or grace period is in none of these indexes.
 #[derive(Debug, Default)]
 pub(crate) struct LifecycleIndex {
     /// Blocks in a grace period by (tenant, pool), holder and length, the most recently released first.
@@ -23,12 +23,13 @@ pub(crate) struct LifecycleIndex {
     pub(crate) generations: BTreeMap<u64, AllocationId>,
     /// Allocations by their next deadline.
     pub(crate) by_deadline: OrderedIndex,
-    /// Allocations by pool and end time.
+    /// Allocations by pool, and by the time at which their lease or grace period ends.
     pub(crate) by_pool_expiry: OrderedIndex,
-    /// The number of blocks in a grace period that have grown.
+    /// The number of blocks in a grace period whose claim had grown before its release.
     pub(crate) grown_grace_block_count: u64,
 }
-/// Maximum number of a holder's blocks in a grace period that a claim examines, the most recently released first.
+/// Maximum number of a holder's released blocks that a new claim examines when it looks for a block to get back. The
+/// most recently released are examined first.
 const GRACE_BLOCKS_EXAMINED_MAX: usize = 64;
 
 impl LifecycleIndex {
@@ -130,7 +131,8 @@ impl LifecycleIndex {
         assert!(added, "an allocation is indexed once");
     }
 
-    /// A holder's acceptable block in a grace period that has grown from this length.
+    /// Finds a block in a grace period for `grace_holder` that had the prefix length `length` before it grew, and that
+    /// `is_acceptable` accepts.
     pub(crate) fn grown_grace_block_for_holder(
         &self,
         tables: &Tables,
@@ -151,7 +153,8 @@ impl LifecycleIndex {
             .map(|(id, _)| id)
     }
 
-    /// The holder's most recently released block of this length that is acceptable.
+    /// Finds the most recently released block of prefix length `length` that is in a grace period for `grace_holder`,
+    /// and that `is_acceptable` accepts.
     pub(crate) fn grace_block_for_holder(
         &self,
         tables: &Tables,
@@ -175,7 +178,7 @@ impl LifecycleIndex {
             .find(|id| is_acceptable(tables.allocation(*id).block))
     }
 
-    /// Whether the block is in a grace period for that holder.
+    /// Whether `allocation` is in a grace period for `grace_holder`.
     pub(crate) fn is_grace_block_for_holder(
         allocation: &Allocation,
         grace_holder: &GracePeriodHolder<'_>,
@@ -187,7 +190,7 @@ impl LifecycleIndex {
         }
     }
 
-    /// The most recently released block of a claim name.
+    /// The most recently released block of a claim named `name` that is still in its grace period.
     pub(crate) fn grace_block_by_claim_name(
         &self,
         tables: &Tables,
@@ -197,7 +200,7 @@ impl LifecycleIndex {
         self.grace_blocks_by_claim_name(tables, tenant, name).next()
     }
 
-    /// The blocks that were released under a claim name, the most recent first.
+    /// The blocks in a grace period that were released by claims named `name`, the most recent first.
     pub(crate) fn grace_blocks_by_claim_name<'a>(
         &'a self,
         tables: &'a Tables,
@@ -219,7 +222,7 @@ impl LifecycleIndex {
             .next()
     }
 
-    /// A pool's allocations that have an end time, the earliest first.
+    /// A pool's allocations whose lease or grace period has an end time, the earliest first.
     pub(crate) fn pool_allocations_by_expiry(
         &self,
         tables: &Tables,

@@ -55,9 +55,9 @@ use usage::AddOrRemove;
 #[derive(Debug, Default)]
 pub(crate) struct StateIndexes {
     pub(crate) nodes: TrieNodeStore,
-    /// By id.
+    /// The derived data of each pool, indexed by pool id.
     pools: Vec<Option<Box<PoolIndex>>>,
-    /// By id.
+    /// The quota usage of each tenant, indexed by tenant id.
     usages: Vec<Option<Usage>>,
     /// Tenants by name.
     pub(crate) tenant_names: OrderedIndex,
@@ -65,7 +65,7 @@ pub(crate) struct StateIndexes {
     pub(crate) pool_names: OrderedIndex,
     /// Pools by tenant and alias.
     pub(crate) aliases: AliasIndex,
-    /// Active claims by tenant and name. Those in a grace period are in `lifecycle`.
+    /// Active claims by tenant and name. Released claims in a grace period are in `lifecycle` instead.
     pub(crate) claim_names: OrderedIndex,
     pub(crate) ended: EndedAllocationIndex,
     pub(crate) edits: edits::EditIndex,
@@ -77,9 +77,9 @@ pub(crate) struct StateIndexes {
     pub(crate) child_blocks: ChildBlockIndex,
     pub(crate) gateways: GatewayIndex,
     pub(crate) vlans: vlans::VlanIndex,
-    /// Blocks of root pools.
+    /// Maps each CIDR of a root pool, with its tenant and space, to that pool.
     pub(crate) roots: BTreeMap<(TenantId, Name, Prefix), PoolId>,
-    /// Claims of all tenants.
+    /// The number of active claims in all tenants.
     pub(crate) claims: u64,
     /// Allocations in other tenants' pools.
     pub(crate) cross_tenant: CrossTenantIndex,
@@ -346,7 +346,8 @@ impl StateIndexes {
         }
     }
 
-    /// Updates a pool's tries and policy. The CIDRs that it lost hold nothing.
+    /// Updates a pool's free-space tries and its index of policy violations after an edit. Any CIDR that the edit
+    /// removed must have no allocations.
     fn update_pool_tries_and_policy(&mut self, tables: &Tables, id: PoolId, after: &Pool) {
         let new = policy::PolicyViolationIndex::new(layout::pool_reserved_blocks(after));
         let Some(index) = self
@@ -389,7 +390,7 @@ impl StateIndexes {
 
     /// The spaces in which a tenant has root pools, by name. Costs one lookup per space.
     pub(crate) fn root_spaces(&self, tenant: TenantId) -> impl Iterator<Item = &Name> {
-        // Every other name sorts after this one, which is the first character that a name may begin with.
+        // Start at the name "0". No valid name sorts before it.
         let lowest = Name::new("0").expect("a digit is a name");
         let first = Bound::Included((tenant, lowest, Prefix::FIRST));
         let space_from = move |start| {
@@ -401,7 +402,7 @@ impl StateIndexes {
         })
     }
 
-    /// The root blocks of a space that lie in a block, by address.
+    /// The CIDRs of root pools in a tenant's space that lie inside `block`, each with its pool, in address order.
     pub(crate) fn roots_inside(
         &self,
         tenant: TenantId,

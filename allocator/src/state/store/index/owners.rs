@@ -8,18 +8,18 @@ use crate::record::{Allocation, AllocationId, Pool, PoolId, TenantId};
 use crate::state::store::tables::{InconsistencyReason, Tables};
 use crate::types::{Owner, OwnerMatch};
 
-/// The objects that have an owner.
+/// The claims, released blocks and child pools that have an owner, indexed by that owner.
 #[derive(Debug)]
 pub(crate) struct OwnerIndex {
-    /// Active claims.
+    /// The active claims that have an owner.
     pub(crate) claims: IdsByOwner,
-    /// Blocks in a grace period.
+    /// The blocks in a grace period whose claim had an owner.
     pub(crate) grace_blocks: IdsByOwner,
-    /// Child pools.
+    /// The child pools that have an owner.
     pub(crate) pools: IdsByOwner,
 }
 
-/// Ids by tenant of the owner, owner and id.
+/// A set of record ids, ordered by tenant, owner and id.
 #[derive(Debug)]
 pub(crate) struct IdsByOwner {
     pub(crate) ids: OrderedIndex,
@@ -42,7 +42,7 @@ impl Default for OwnerIndex {
 
 fn owner_index_key(tenant: TenantId, owner: &Owner, id: u32) -> IndexKey<'_> {
     IndexKey {
-        // Above 0, so that the first comes after the key without an id.
+        // Add 1, so that even id 0 sorts after the search key for this owner, whose tail is 0.
         tail: u64::from(id).saturating_add(1),
         ..IndexKey::from_text(u64::from(tenant), owner.as_str())
     }
@@ -148,7 +148,7 @@ impl IdsByOwner {
         (self.key_of)(tables, id)
     }
 
-    /// The ids with exactly that owner.
+    /// The ids of the records whose owner is exactly `owner`.
     pub(crate) fn ids_of_owner<'t>(
         &'t self,
         tables: &'t Tables,
@@ -163,14 +163,15 @@ impl IdsByOwner {
         })
     }
 
-    /// The ids with that owner or an owner that begins with its segments, by owner.
+    /// The ids of the records whose owner is `prefix` or begins with `prefix` and a slash, in order of owner.
     fn ids_with_owner_prefix<'t>(
         &'t self,
         tables: &'t Tables,
         tenant: TenantId,
         prefix: &Owner,
     ) -> impl Iterator<Item = u32> + use<'t> {
-        // Other owners can sort between an owner and those under it, since '!' to '.' sort before '/'.
+        // Search for `prefix` and for `prefix/` separately. Other owners can sort between the two, because '!' to '.'
+        // sort before '/'.
         let below = format!("{prefix}/");
         let first = IndexKey::from_text(u64::from(tenant), &below);
         let ids = self.ids_after_key(tables, first);
@@ -181,7 +182,7 @@ impl IdsByOwner {
         self.ids_of_owner(tables, tenant, prefix).chain(ids)
     }
 
-    /// The ids whose owners match.
+    /// The ids of the records whose owner matches `owners`, exactly or by prefix.
     pub(crate) fn ids_matching_owners<'t>(
         &'t self,
         tables: &'t Tables,

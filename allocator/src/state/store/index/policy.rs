@@ -10,22 +10,22 @@ use crate::types::{Placement, Prefix};
 
 use super::usage::AddOrRemove;
 
-/// Counts of claims and child pools by prefix length, from which violations follow without a scan if the pool's limits
-/// change.
+/// Counts a pool's claims and child pools by prefix length. If the pool's limits change, the number of policy
+/// violations follows from these counts without a scan.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct PolicyViolationIndex {
     /// The pool's excluded blocks, which are disjoint, with their reasons.
     blocks: ReservedBlocks,
-    /// Holders by length.
+    /// The number of ordinary holders for each prefix length.
     holders_by_length: BTreeMap<u8, u64>,
-    /// The holders that overlap an excluded block, by length.
+    /// For each prefix length, the number of ordinary holders that overlap an excluded block.
     excluded_blocks: BTreeMap<u8, u64>,
-    /// The number of routers and of fixed hosts in DHCP ranges.
+    /// The number of claims in the pool that are routers, or fixed hosts in a DHCP range.
     placed_holders: u64,
 }
 
 impl PolicyViolationIndex {
-    /// Without holders.
+    /// Creates the index for a pool's excluded blocks, with no holders counted yet.
     pub(crate) fn new(excluded_blocks: ReservedBlocks) -> Self {
         Self {
             blocks: excluded_blocks,
@@ -46,12 +46,13 @@ impl PolicyViolationIndex {
         &self.blocks
     }
 
-    /// Why the first excluded part of a block is excluded.
+    /// The reason for the first exclusion that overlaps `block`. `None` if no part of the block is excluded.
     pub(crate) fn reserved(&self, block: Prefix) -> Option<&Reserved> {
         self.excluded_parts_of(block).next().map(|(_, why)| why)
     }
 
-    /// Whether the pool excludes a part of the block from a holder with this placement.
+    /// Whether the pool's exclusions forbid `block` to a holder with this placement. A router may have any excluded
+    /// address, and a fixed host may have one that is excluded only for DHCP.
     pub(crate) fn excludes(&self, block: Prefix, placement: Placement) -> bool {
         match placement {
             Placement::Ordinary => self.overlaps_excluded(block),
@@ -70,12 +71,12 @@ impl PolicyViolationIndex {
         &self,
         block: Prefix,
     ) -> impl Iterator<Item = (Prefix, &Reserved)> {
-        // Of those that begin at or before the first address only the last one can reach into the block.
+        // Excluded blocks are disjoint, so of those that start at or before `block`, only the last one can overlap it.
         let (first, last) = (Prefix::single(block.first()), Prefix::single(block.last()));
         let near = self.blocks.range(..=first).next_back();
         let inside = (Bound::Excluded(first), Bound::Included(last));
-        // An empty range where the block is a single address: a map takes no range that excludes and
-        // includes the same key.
+        // Skip the range query for a single address, because its range would be empty: it excludes and includes the
+        // same key.
         let rest = (first != last).then(|| self.blocks.range(inside));
         near.into_iter()
             .filter(move |(part, _)| part.overlaps(block))
@@ -95,7 +96,8 @@ impl PolicyViolationIndex {
         self.holders_by_length.contains_key(&length)
     }
 
-    /// Adds or removes an allocation. Only an ordinary holder can violate the policy.
+    /// Updates the counts for an allocation that is added or removed. Only an ordinary holder counts as a possible
+    /// policy violation.
     pub(crate) fn add_or_remove_holder(&mut self, allocation: &Allocation, step: AddOrRemove) {
         if allocation.marks().placement != Placement::Ordinary {
             step.apply_to_counter(&mut self.placed_holders, 1);

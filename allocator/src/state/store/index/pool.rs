@@ -17,15 +17,15 @@ use super::utilization::CidrsByUtilization;
 /// The derived data of one pool.
 #[derive(Debug)]
 pub(crate) struct PoolIndex {
-    /// One trie for each CIDR, by address.
+    /// The free-space trie of each of the pool's CIDRs, in address order.
     pub(crate) tries: Vec<CidrTrie>,
     pub(crate) total: Count,
     pub(crate) usage: PoolUsage,
     pub(crate) subtree: SubtreeUsage,
-    /// For `LeastUtilized`: the CIDRs by utilization.
+    /// The pool's CIDRs ordered by utilization. `None` unless the pool's strategy is `LeastUtilized`.
     pub(crate) by_utilization: Option<CidrsByUtilization>,
     pub(crate) policy: PolicyViolationIndex,
-    /// The pool's own reservations.
+    /// The blocks that the pool has reserved itself, such as gateways and exclusions, with their allocation ids.
     pub(crate) excluded_blocks: BTreeMap<Prefix, AllocationId>,
     /// The tenant of the pool's root, under which its gateways are indexed.
     pub(crate) root_tenant: TenantId,
@@ -170,8 +170,8 @@ impl PoolIndex {
         })
     }
 
-    /// Visits the pool's allocations by address. With `block`, visits only those that overlap it. With `first`, may
-    /// leave out those that start before it.
+    /// Visits the pool's allocations in address order. If `block` is given, visits only the allocations that overlap
+    /// it. If `first` is given, may skip the allocations that start before that address.
     pub(crate) fn visit_allocations(
         &self,
         nodes: &TrieNodeStore,
@@ -192,7 +192,8 @@ impl PoolIndex {
             .try_for_each(|trie| trie.visit_allocations_from(nodes, first, visit))
     }
 
-    /// The blocks of the wanted allocations that overlap the given disjoint blocks; at most `most + 1`.
+    /// Collects the blocks of the allocations that `wanted` accepts and that overlap any of the disjoint `blocks`. The
+    /// search may stop once it has found more than `most`.
     pub(crate) fn allocated_blocks_overlapping<'a>(
         &self,
         nodes: &TrieNodeStore,

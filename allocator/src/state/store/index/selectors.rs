@@ -6,7 +6,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use crate::record::{Pool, PoolId, TenantId};
 use crate::types::{LabelRequirement, Name, PoolSelector};
 
-/// The order in which pools are tried.
+/// A pool's sort key: its priority, name and ID. A claim with a selector tries the matching pools in ascending order of
+/// this key.
 type PoolRank = (u16, Name, PoolId);
 
 /// Pools by the attributes that selectors match.
@@ -35,7 +36,8 @@ impl SelectorIndex {
         remove_from_set_map(&mut self.by_tenant, &pool.tenant, &rank);
     }
 
-    /// The smallest indexed set of pools that includes all matches, in order.
+    /// Returns the smallest indexed set of pools that includes every match of `selector`. The caller must still test
+    /// each pool. `None` if no pool can match.
     pub(crate) fn candidate_pools(
         &self,
         tenant: TenantId,

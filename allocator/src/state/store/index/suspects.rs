@@ -10,22 +10,22 @@ use crate::state::store::keys::{scope_key, suspect_holder_key, suspect_key};
 use crate::state::store::tables::{InconsistencyReason, Tables};
 use crate::types::{Scope, SuspectHolder};
 
-/// The scopes and suspects of reconciliation.
+/// The indexes of reconcile scopes and of their suspects, which are the holders that a client did not list as live.
 #[derive(Debug, Default)]
 pub(crate) struct SuspectIndex {
-    /// Scopes by tenant and canonical form.
+    /// Reconcile scopes by tenant and by their `canonical_scope_string`.
     pub(crate) scopes: OrderedIndex,
-    /// Suspects by scope, kind and key.
+    /// Suspects by scope, kind (claim or owner) and name.
     pub(crate) suspects: OrderedIndex,
-    /// Scopes by time of last use.
+    /// Reconcile scopes as (log clock time of the last reconcile, id), oldest first.
     pub(crate) scopes_by_last_use: BTreeSet<(u64, ReconcileScopeId)>,
-    /// How many suspects there are.
+    /// The number of suspects in all scopes.
     pub(crate) count: usize,
-    /// The number of scopes and suspects of each tenant that has any.
+    /// For each tenant with a reconcile scope: (number of scopes, number of suspects).
     pub(crate) counts_by_tenant: BTreeMap<TenantId, (usize, usize)>,
 }
 
-/// The canonical form of a scope, which is equal exactly for equal scopes.
+/// Encodes a reconcile's scope as a string. Two scopes have the same string exactly if they are equal.
 pub(crate) fn canonical_scope_string(scope: &Scope) -> String {
     match scope {
         Scope::OwnerPrefix(prefix) => format!("owners {prefix}"),
@@ -138,7 +138,7 @@ impl SuspectIndex {
             .get(suspect_holder_key(scope, holder), tables.suspect_keys())
     }
 
-    /// The suspects of a scope: claims by name, then owners by key.
+    /// The suspects of a reconcile scope: first the claims by name, then the owners by name.
     pub(crate) fn suspects_of_scope(
         &self,
         tables: &Tables,

@@ -1,5 +1,5 @@
-//! Updates the derived data around a [`RecordSwap`]. The cost is that of the swapped records, plus the allocations in the
-//! CIDRs that go.
+//! Updates the derived data before and after a [`RecordSwap`]. The cost is proportional to the swapped records, plus
+//! the allocations in the CIDRs that pools lose.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -14,7 +14,8 @@ use super::usage::{AddOrRemove, SubtreeUsage};
 use super::{StateIndexes, grow_and_set_slot, id_to_index};
 
 impl StateIndexes {
-    /// Removes what the swap invalidates, and returns the allocations that [`Self::record_swap_end`] must place.
+    /// Removes from the indexes everything that the swap invalidates. Returns the allocations that it took out of the
+    /// free-space tries, which [`Self::record_swap_end`] must put back.
     pub(crate) fn record_swap_begin(
         &mut self,
         tables: &Tables,
@@ -43,7 +44,7 @@ impl StateIndexes {
             }
         }
         let mut pools = existing_swapped_pools(tables, swap);
-        // The deepest first, so that nothing is subtracted from a pool twice.
+        // Detach the deepest pools first, so that no usage is subtracted from an ancestor twice.
         pools.sort_by_key(|(_, pool)| Reverse(pool.depth));
         for (id, pool) in pools {
             let held = self.subtree_usage(id);
@@ -57,7 +58,8 @@ impl StateIndexes {
         lifted
     }
 
-    /// Indexes the swapped records. `before` has the ones that they replaced.
+    /// Indexes the records that a swap has stored. `before` has the records that they replaced, and `lifted` is the
+    /// result of `record_swap_begin`.
     pub(crate) fn record_swap_end(
         &mut self,
         tables: &Tables,
@@ -81,7 +83,7 @@ impl StateIndexes {
             }
         }
         let mut pools = existing_swapped_pools(tables, before);
-        // The highest first, so that nothing is added to a pool twice.
+        // Attach the pools nearest to the root first, so that no usage is added to an ancestor twice.
         pools.sort_by_key(|(_, pool)| pool.depth);
         for (id, pool) in pools {
             self.add_pool_to_lookups(tables, id, pool)
@@ -146,7 +148,7 @@ impl StateIndexes {
     }
 }
 
-/// The pools of a swap that the tables have now.
+/// The pools that `swap` lists and that currently exist in `tables`, with their current records.
 fn existing_swapped_pools<'t>(tables: &'t Tables, swap: &RecordSwap) -> Vec<(PoolId, &'t Pool)> {
     let ids = swap.pools.iter().map(|(id, _)| *id);
     ids.filter_map(|id| Some((id, tables.pools.get(id)?)))

@@ -75,7 +75,7 @@ pub(crate) struct PoolUsage {
 impl PoolUsage {
     /// The child pools that overlap a block, once for each of their CIDRs that does.
     pub(crate) fn children_overlapping(&self, block: Prefix) -> impl Iterator<Item = PoolId> {
-        // The children are disjoint, so only the last one before the block can contain it.
+        // Check only the last child before `block` for containing it. Child pools are disjoint, so no earlier one can.
         let before = self.children.range(..(block, PoolId::MIN)).next_back();
         let around = before.filter(|(cidr, _)| cidr.contains(block));
         let from_block = self.children.range((block, PoolId::MIN)..);

@@ -8,7 +8,7 @@ use crate::types::Count;
 
 use super::usage::AddOrRemove;
 
-/// A pool's CIDRs by utilization. Each is identified by its index in address order.
+/// A pool's CIDRs, ordered by utilization. A CIDR is identified by its index among the pool's CIDRs in address order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CidrsByUtilization {
     /// Each CIDR's prefix length, and its number of allocated or reserved addresses.
@@ -18,7 +18,7 @@ pub(crate) struct CidrsByUtilization {
 }
 
 impl CidrsByUtilization {
-    /// Starts with empty CIDRs.
+    /// Creates the ordering for the CIDRs of `tries`, and counts each CIDR as unused.
     pub(crate) fn new(tries: &[CidrTrie]) -> Self {
         Self {
             usage: tries
@@ -44,7 +44,7 @@ impl CidrsByUtilization {
             .insert((scaled_utilization(*length, *held), index));
     }
 
-    /// The indexes, least utilized first, and by address on a tie.
+    /// The indexes of the pool's CIDRs, least utilized first, and in address order on a tie.
     pub(crate) fn least_utilized_first(&self) -> impl Iterator<Item = usize> {
         self.sorted.iter().map(|(_, index)| *index)
     }

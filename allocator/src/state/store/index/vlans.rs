@@ -1,7 +1,7 @@
-//! The index of VLAN IDs, and what a pool inherits of its ancestors' VLAN fields.
+//! The index of VLAN IDs, and the functions that resolve the VLAN fields which a pool inherits from its ancestors.
 //!
-//! The index is keyed by each pool's effective domain, so that work in one domain does not depend on the others. When a
-//! site gets another domain, the entries of its subnets therefore move too.
+//! The index is keyed by each pool's effective VLAN domain, so that the cost of work in one domain does not depend on
+//! the other domains. When a site gets another domain, the entries of its subnets therefore move too.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -14,14 +14,16 @@ use crate::types::{Name, VlanRange, vlan_id_in_text};
 use super::gateways::pool_and_ancestors;
 use super::usage::AddOrRemove;
 
-/// The pools that can give a VLAN ID to a domain.
+/// An index of the pools that can make a VLAN ID count as taken in a VLAN domain.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct VlanIndex {
-    /// The effective domain of each pool that has one.
+    /// The effective VLAN domain of each pool that has one.
     domains: BTreeMap<PoolId, Name>,
-    /// The pools that have an ID of their own, in the field, the parameter or the label, by their effective domain.
+    /// The pools that set a VLAN ID themselves, in the field, the parameter or the label. Each entry is (tenant,
+    /// effective domain, VLAN ID, pool).
     sources: BTreeSet<(TenantId, Option<Name>, u16, PoolId)>,
-    /// The child pools that set a domain but no VLAN, by that domain. Such a pool may inherit an ID from outside it.
+    /// The child pools that set a VLAN domain but no VLAN ID, as (tenant, domain, pool). Such a pool may inherit an ID
+    /// from a pool outside its domain.
     possible_heirs: BTreeSet<(TenantId, Option<Name>, PoolId)>,
 }
 
@@ -37,13 +39,13 @@ impl VlanIndex {
         self.update_entries(id, pool, domain, AddOrRemove::Remove);
     }
 
-    /// The effective domain under which a pool is indexed.
+    /// The effective VLAN domain under which a pool is indexed. `None` if it has no domain.
     pub(super) fn domain_of(&self, id: PoolId) -> Option<&Name> {
         self.domains.get(&id)
     }
 
-    /// Moves a child pool that sets no domain to the domain under which its parent is indexed. Returns whether the
-    /// child has moved.
+    /// Moves the child pool `id` to the VLAN domain under which its parent is indexed, if the child inherits its
+    /// domain. Returns whether the child has moved.
     pub(super) fn follow_parent(&mut self, tables: &Tables, parent: PoolId, id: PoolId) -> bool {
         let inherits = |pool: &&Pool| {
             pool.spec.vlan.domain.is_none() && pool.tenant == tables.pool(parent).tenant
@@ -83,7 +85,7 @@ impl VlanIndex {
         }
     }
 
-    /// The child pools of a tenant that set this domain but no VLAN.
+    /// The child pools of a tenant that set the VLAN domain `domain` but no VLAN ID.
     pub(crate) fn possible_heirs_in(
         &self,
         tenant: TenantId,
@@ -94,7 +96,7 @@ impl VlanIndex {
         found.map(|(.., pool)| *pool)
     }
 
-    /// The child pools of a tenant that set any domain but no VLAN.
+    /// The child pools of a tenant that set any VLAN domain but no VLAN ID.
     pub(crate) fn possible_heirs_of(&self, tenant: TenantId) -> impl Iterator<Item = PoolId> {
         let found = self.possible_heirs.range((tenant, None, 0)..);
         found
@@ -122,7 +124,8 @@ impl VlanIndex {
     }
 }
 
-/// The ID of the first pool of a lineage. A label that is no ID, such as `trunk`, hides the ancestors' one.
+/// The effective VLAN ID of the first pool of `lineage`, which is a pool and its ancestors. A VLAN label that is not an
+/// ID, such as `trunk`, hides the ancestors' ID, so the result is `None`.
 pub(crate) fn effective_vlan<'p>(mut lineage: impl Iterator<Item = &'p Pool>) -> Option<u16> {
     vlan_id_in_text(lineage.find_map(|pool| pool.spec.vlan_text())?)
 }

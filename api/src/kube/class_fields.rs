@@ -13,9 +13,21 @@ pub(super) const DEFAULT_CLASS_ANNOTATION: &str = "ipam.miloapis.com/is-default-
 
 /// The shape of `spec.scope`: a map from each scope role to a reference to a Kubernetes object.
 pub(super) const SCOPE_SHAPE: FieldShape = FieldShape::Map(&FieldShape::Object(&[
-    SchemaField("apiGroup", FieldShape::Text, "Its API group."),
-    SchemaField("kind", FieldShape::Text, "Its kind."),
-    SchemaField("name", FieldShape::Text, "Its name."),
+    SchemaField(
+        "apiGroup",
+        FieldShape::Text,
+        "The API group of the referenced object.",
+    ),
+    SchemaField(
+        "kind",
+        FieldShape::Text,
+        "The kind of the referenced object.",
+    ),
+    SchemaField(
+        "name",
+        FieldShape::Text,
+        "The name of the referenced object.",
+    ),
 ]));
 
 pub(super) const RESERVATIONS_SHAPE: FieldShape = FieldShape::Object(&[

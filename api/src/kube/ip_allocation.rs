@@ -33,7 +33,7 @@ pub static KIND: Kind = Kind {
         SchemaField(
             "claimRef",
             NAME_REF_SHAPE,
-            "Its IPClaim. Absent once that is deleted.",
+            "The IPClaim that holds the block. Absent once the claim is deleted.",
         ),
         SchemaField(
             "reclaimPolicy",

@@ -95,10 +95,26 @@ pub static KIND: Kind = Kind {
         SchemaField(
             "ownerRef",
             FieldShape::Object(&[
-                SchemaField("apiGroup", FieldShape::Text, "Its API group."),
-                SchemaField("kind", FieldShape::Text, "Its kind."),
-                SchemaField("namespace", FieldShape::Text, "Its namespace."),
-                SchemaField("name", FieldShape::Text, "Its name."),
+                SchemaField(
+                    "apiGroup",
+                    FieldShape::Text,
+                    "The API group of the referenced object.",
+                ),
+                SchemaField(
+                    "kind",
+                    FieldShape::Text,
+                    "The kind of the referenced object.",
+                ),
+                SchemaField(
+                    "namespace",
+                    FieldShape::Text,
+                    "The namespace of the referenced object.",
+                ),
+                SchemaField(
+                    "name",
+                    FieldShape::Text,
+                    "The name of the referenced object.",
+                ),
             ]),
             "The object that uses the block, for information. For garbage collection, set metadata.ownerReferences.",
         ),
@@ -123,7 +139,7 @@ pub static KIND: Kind = Kind {
         SchemaField(
             "boundAllocationRef",
             NAME_REF_SHAPE,
-            "Its IPAllocation. A ScopeRange claim has none.",
+            "The claim's IPAllocation. A ScopeRange claim has none.",
         ),
         CONDITIONS_FIELD,
     ],

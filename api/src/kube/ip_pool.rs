@@ -98,7 +98,7 @@ pub static KIND: Kind = Kind {
         SchemaField(
             "vlan",
             FieldShape::IntegerOrText,
-            "Its VLAN: an ID from 1 to 4094, next or same-as:POOL. The label vlan follows it.",
+            "The pool's VLAN: an ID from 1 to 4094, next or same-as:POOL. The label vlan follows this field.",
         ),
         SchemaField(
             "vlanDomain",
@@ -116,9 +116,9 @@ pub static KIND: Kind = Kind {
         SchemaField(
             "allocatedCIDR",
             FieldShape::Text,
-            "Its range; the first one if it has several.",
+            "The pool's range; the first range if the pool has several.",
         ),
-        SchemaField("ipFamily", FieldShape::Text, "Its address family."),
+        SchemaField("ipFamily", FieldShape::Text, "The pool's address family."),
         SchemaField(
             "capacity",
             FieldShape::Object(&[
@@ -142,7 +142,11 @@ pub static KIND: Kind = Kind {
             FieldShape::Integer,
             "The prefix length of the largest free block. Absent if nothing is free.",
         ),
-        SchemaField("vlan", FieldShape::Integer, "Its own VLAN ID."),
+        SchemaField(
+            "vlan",
+            FieldShape::Integer,
+            "The pool's own VLAN ID. An inherited ID is not shown.",
+        ),
         CONDITIONS_FIELD,
     ],
     columns: &[

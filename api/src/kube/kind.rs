@@ -94,8 +94,11 @@ pub(super) enum CellFormat {
 }
 
 /// A reference to an object by name.
-pub(super) const NAME_REF_SHAPE: FieldShape =
-    FieldShape::Object(&[SchemaField("name", FieldShape::Text, "Its name.")]);
+pub(super) const NAME_REF_SHAPE: FieldShape = FieldShape::Object(&[SchemaField(
+    "name",
+    FieldShape::Text,
+    "The name of the referenced object.",
+)]);
 
 /// The field `projectRef`, which names the project (tenant) that shares a pool.
 pub(super) const PROJECT_REF_FIELD: SchemaField = SchemaField(
@@ -134,7 +137,7 @@ pub(super) const CONDITIONS_FIELD: SchemaField = SchemaField(
             "When the status last changed.",
         ),
     ])),
-    "Its conditions, which are True from its creation on.",
+    "The object's conditions, which are True from its creation on.",
 );
 
 pub(super) const AGE_COLUMN: TableColumn = TableColumn {

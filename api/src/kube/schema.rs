@@ -33,22 +33,26 @@ pub(super) const OWNER_REFERENCES_SHAPE: FieldShape = FieldShape::List(&FieldSha
 ]));
 
 pub(super) const METADATA_FIELDS: &[SchemaField] = &[
-    SchemaField("name", FieldShape::Text, "Its name. Immutable."),
+    SchemaField("name", FieldShape::Text, "The object's name. Immutable."),
     SchemaField(
         "generateName",
         FieldShape::Text,
         "The prefix of a name that the server generates.",
     ),
-    SchemaField("namespace", FieldShape::Text, "Its namespace. Immutable."),
+    SchemaField(
+        "namespace",
+        FieldShape::Text,
+        "The object's namespace. Immutable.",
+    ),
     SchemaField(
         "labels",
         FieldShape::Map(&FieldShape::Text),
-        "Its labels: at most 64, with keys of at most 63 bytes.",
+        "The object's labels: at most 64, with keys of at most 63 bytes.",
     ),
     SchemaField(
         "annotations",
         FieldShape::Map(&FieldShape::Text),
-        "Its annotations.",
+        "The object's annotations.",
     ),
     SchemaField(
         "ownerReferences",
@@ -73,7 +77,7 @@ pub(super) const METADATA_FIELDS: &[SchemaField] = &[
     SchemaField(
         "resourceVersion",
         FieldShape::Text,
-        "Its version. A write that states an outdated one is refused.",
+        "The object's version. A write that states an outdated version is refused.",
     ),
     SchemaField(
         "creationTimestamp",

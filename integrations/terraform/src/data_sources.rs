@@ -55,7 +55,7 @@ impl DataSource {
         match self {
             Self::Object(kind, schema) => {
                 attributes.extend([
-                    required("name", "Its name."),
+                    required("name", "The name of the tenant, pool or claim."),
                     Attribute::of_field(schema, "status", AttributeRole::Output),
                 ]);
                 let shown = kind.attributes().iter();
@@ -84,7 +84,7 @@ impl DataSource {
                     &format!("{}s", kind.noun()),
                     objects,
                     AttributeRole::Output,
-                    "Those that match all filters, by name.",
+                    "The objects that match all filters, by name.",
                 ));
             }
             Self::Lookup => {

@@ -20,7 +20,7 @@ pub(crate) fn request_attribute() -> Attribute {
         "vlan",
         AttributeType::String,
         AttributeRole::KeptSetting,
-        "Its VLAN: an ID from 1 to 4094, `next` or `same-as:POOL`. An empty string removes it.",
+        "The pool's VLAN: an ID from 1 to 4094, `next` or `same-as:POOL`. An empty string removes it.",
     )
 }
 

@@ -19,8 +19,8 @@ const DAY_SECONDS = 86_400;
 const warn = async ({ warnings = [] }) => warnings.map((text) => `Warning: ${text}.`).join(" ");
 
 /**
- * @param {string} tenant The default.
- * @param {string} [pool] The default.
+ * @param {string} tenant The tenant that the form starts with.
+ * @param {string} [pool] The pool that the field "Only in" starts with.
  * @returns {Promise<Field[]>}
  */
 async function roleFields(tenant, pool) {
@@ -57,7 +57,7 @@ async function roleFields(tenant, pool) {
 }
 
 /**
- * The chosen role, for the request and for `ipamctl`.
+ * Reads the role from the form's values, and returns it as `roles` for the request and as `flags` for `ipamctl`.
  * @param {Values} values
  */
 function parseRole({ role = "", tenant, pools: text = "" }) {

@@ -28,7 +28,7 @@ import { takeOutRemedy } from "./take-out.js";
 
 const NEXT_FREE = "the next free one";
 const ROWS_MAX = 1000;
-/** @type {Record<string, Kind>} The field with which a claim may take a reserved address, by `reservedAs`. */
+/** @type {Record<string, Kind>} Maps an address's `reservedAs` to the field that lets a claim take that address. */
 export const KINDS = { Gateway: "router", DhcpRange: "inDhcpRange", FormerDhcpRange: "inDhcpRange" };
 const KIND_FIELDS = {
   router: { label: "This is the router", place: "a gateway" },
@@ -61,7 +61,7 @@ export function otherSubnets(tenant, pool) {
  * @param {Pool} [site]
  */
 export function hostSubnets(tenant, site) {
-  /** @type {(pool: Pool) => boolean} A subnet stays one for its hosts if a part of it becomes a pool. */
+  /** @type {(pool: Pool) => boolean} Whether a pool takes hosts. A subnet with hosts still does once it has a child pool. */
   const holdsHosts = (pool) =>
     !isSite(pool) || (pool.status.claims.allocated > 0 && pool.status.defaultPrefixLength === pool.status.maxPrefixLength);
   return (site ? [site, ...siteMembers(site.name)] : descendants()).filter(
@@ -72,16 +72,16 @@ export function hostSubnets(tenant, site) {
 /**
  * Opens the dialog that records a host at the next free address, or at one that the user enters.
  * @param {string} tenant
- * @param {Pool} [pool] Without it, the form asks for the subnet.
+ * @param {Pool} [pool] The host's subnet. If absent, the form asks for it.
  * @param {string} [address]
- * @param {Kind} [kind] What a host at that address has to be.
+ * @param {Kind} [kind] Set if `address` is reserved, so that only a router or a fixed host can have it.
  */
 export function addHost(tenant, pool, address, kind) {
   openHostForm(tenant, pool ? [pool] : hostSubnets(tenant), address, kind);
 }
 
 /**
- * Opens that dialog with a choice of a site's subnets.
+ * Opens the dialog "Add a host" with a choice of the subnets of `site`, or of the whole tenant.
  * @param {string} tenant
  * @param {Pool} [site]
  */
@@ -158,7 +158,7 @@ async function hostRequest(tenant, pool, form) {
   if (address && !contains(pool, address)) throw refusal("cidr", `This address is in ${first.pool.name}, not in ${pool.name}.`);
   const other = await placeSecond(tenant, pool, values, entered);
   checkKinds(values, [first, other]);
-  // Alone, each claim is refused at its own field.
+  // Dry-run each claim by itself before building the batch, so that a refusal appears at that claim's own field.
   const one = await firstRequest(tenant, first, values);
   if (!other) return one;
   if (one.existing?.status.pool === other.pool.name) {
@@ -248,14 +248,15 @@ function kindFields(tenant, pool, expected) {
     name,
     label,
     type: "checkbox",
-    // Only the user can confirm that an address is not leased.
+    // Tick only the router's checkbox in advance. Only the user can confirm that no DHCP client has leased an address.
     value: name === expected && name === "router" ? "true" : "",
     advanced: name !== expected,
   }));
 }
 
 /**
- * Where the address in a field comes from, and whether it is one that only a router or a fixed host can have.
+ * Returns the pool and the block to claim for the address in `field`. The block has `router` or `inDhcpRange` set if only a
+ * router or a fixed host can have the address.
  * @param {string} tenant
  * @param {Pool} pool Allocates the address if the field is empty.
  * @param {Values} values
@@ -285,7 +286,8 @@ async function place(tenant, pool, values, field) {
 }
 
 /**
- * A typed address overrides the proposed subnet, but not one that the user chose.
+ * Returns the pool and the block for the host's address of the other family, or undefined if the form asks for none. A typed
+ * address overrides the proposed subnet, but not a subnet that the user chose.
  * @param {string} tenant
  * @param {Pool} pool
  * @param {Values} values
@@ -313,7 +315,8 @@ function checkKinds(values, placements) {
 }
 
 /**
- * The request for a claim with the host's name, or for a further claim if a host in another subnet has that name.
+ * Returns the request for the host's first claim, which has the host's name. If a host in another subnet already has that name,
+ * the claim gets a name that also contains its address.
  * @param {string} tenant
  * @param {Placement} placement
  * @param {Values} values
@@ -341,7 +344,7 @@ async function firstRequest(tenant, placement, values) {
 }
 
 /**
- * Places the refusal of a taken address at a field. The API does not say which of a host's two addresses it means.
+ * Attaches an `address_taken` error to a form field, because the API does not say which of a host's two addresses is taken.
  * @param {unknown} error
  * @param {string} field
  */
@@ -349,7 +352,7 @@ function atAddress(error, field) {
   return error instanceof ApiError && error.problem.code === "address_taken" ? new ApiError({ ...error.problem, field }) : error;
 }
 
-/** @type {typeof furtherRequest} Its refusals appear at the address of the other family. */
+/** @type {typeof furtherRequest} Like `furtherRequest`, but shows refusals at the field for the host's second address. */
 async function secondRequest(tenant, placement, values) {
   try {
     return await furtherRequest(tenant, placement, values);
@@ -362,13 +365,14 @@ async function secondRequest(tenant, placement, values) {
 }
 
 /**
- * The request for a host's further claim. Its name contains its address, which a dry run finds.
+ * Returns the request for an additional claim of a host. The claim's name contains its address, which a dry run finds first.
  * @param {string} tenant
  * @param {Placement} placement
  * @param {Values} values
  */
 async function furtherRequest(tenant, { pool, block }, values) {
-  // Only the name that it had gets an address back in its grace period.
+  // Look for a released claim of this host: during its grace period, an address returns only to the claim name that had
+  // it.
   const query = { pool: pool.name, phase: "Released", owner: values.owner };
   /** @type {Allocation[]} */
   const released = block.cidr ? [] : (await list(tenantPath(tenant, "allocations"), query, ROWS_MAX)).items;
@@ -390,7 +394,8 @@ async function dryRun(request) {
 }
 
 /**
- * The API treats a repeated claim as a success, but the user asked for a new address.
+ * Returns `claim`, or throws a refusal if it already existed (status 200). The API treats a repeated claim as a success, but the
+ * user asked for a new address.
  * @param {Claim} claim
  * @param {number} status
  */
@@ -400,7 +405,7 @@ function newClaim(claim, status) {
 }
 
 /**
- * How the forms report the answer to one claim or to a batch.
+ * Returns the form callbacks `preview`, `warn` and `done`, which report the response to a single claim or to a batch.
  * @param {string} tenant
  */
 function outcome(tenant) {

@@ -39,7 +39,7 @@ const HOLDS = {
 /** @type {Field} */
 const OWNER = { name: "owner", label: "Owner", placeholder: "optional; cannot be changed later", advanced: true };
 
-/** A second click must not open a second form while the first waits for the node. */
+/** True while `addPool` waits for the node before it opens the form, so that a second click does not open a second form. */
 let isOpening = false;
 
 /**
@@ -124,13 +124,14 @@ function proposeSettings(form, { parent, size = { bits: 32, length: 16 }, hasDom
   const needsLength = !subnet && !minPrefixLength && !maxPrefixLength;
   propose("defaultPrefixLength", { value: needsLength ? String(siteDefaults(size).defaultPrefixLength) : "" });
 
-  // In a part of another tenant's pool, that tenant decides the VLAN.
+  // Offer no VLAN domain in a block of another tenant's pool, because that tenant decides the VLAN.
   const mayHaveDomain = hasDomains && !(parent && (ancestors(parent)[0] ?? parent).parent);
   const twin = subnet && mayHaveDomain ? namesake(name, size.bits, parent?.status.space ?? (space || "default")) : undefined;
   const isTwin = twin && ownVlan(twin) && twin.status.vlanDomain === (parent?.status.vlanDomain ?? form.entered().vlanDomain);
   propose("vlan", { value: isTwin ? vlanText({ sameAs: twin.name }) : "", hidden: !subnet });
   const site = !subnet && mayHaveDomain ? siteVlanDefaults(nameFrom(name), parent) : undefined;
-  // The subnets of a site without a prefix each have its domain, ranges and label.
+  // If a site has no prefix, and so no pool, each of its subnets carries the VLAN domain, the VLAN ranges and the label
+  // `site`. Propose these values from a sibling subnet.
   const siblings = subnet && mayHaveDomain ? (pools.children.get(parent?.name ?? "") ?? []) : [];
   const peers = siblings.filter((pool) => pool.vlanDomain && !isSite(pool));
   const filtered = peers.find(({ labels }) => labels?.site && labels.site === currentRoute().params.site);

@@ -53,7 +53,7 @@ export function editFields(rows, hidden) {
       keys.length > 0 && field("Remove labels", h("div", { role: "group", "aria-label": "Remove labels" }, removals)),
       field("Note", note, clear),
     ],
-    /** The edit, the keys that it sets, and its flags for `ipamctl`. May throw a `refusal`. */
+    /** Reads the fields. Returns the edit, the label keys that it sets, and its flags for `ipamctl`. May throw a `refusal`. */
     read() {
       const set = parseLabels(labels.value.replace(/^([^=\n]*?) *= */gm, "$1="));
       const removed = keys.filter((_, index) => removals[index]?.querySelector(":checked"));

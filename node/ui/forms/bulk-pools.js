@@ -20,7 +20,7 @@ import { ipamctl } from "./command.js";
 import { poolOption } from "./fields.js";
 import { refusal } from "./form.js";
 
-/** No pool can have this name. */
+/** The value of the option "No site". No pool can have this name. */
 const NO_SITE = "-";
 
 /**
@@ -28,7 +28,7 @@ const NO_SITE = "-";
  * @param {Selected} selected
  */
 export function editPools(tenant, { rows, noun, onSettled, showLabel }) {
-  // Removing the label `vlan` would remove the VLAN.
+  // Do not offer to remove the label `vlan`, because that would remove the pool's VLAN.
   const { elements: fields, read } = editFields(rows, ["vlan"]);
 
   /** @returns {Plan | undefined} */
@@ -50,7 +50,8 @@ export function editPools(tenant, { rows, noun, onSettled, showLabel }) {
           });
         } catch (error) {
           if (problemOf(error).code !== "revision_mismatch") throw error;
-          // The newer revision may be that of an earlier attempt, whose response was lost.
+          // If an earlier attempt's response was lost, that attempt may have caused the mismatch. Succeed if the pool
+          // already has the edited values.
           const isOwn = isInDoubt && editChanges(edit, await readPool(tenant, name)).length === 0;
           if (!isOwn) throw refusal("", "It was changed after you selected it.");
         }
@@ -95,8 +96,9 @@ export function movePools(tenant, { rows, noun, onSettled }) {
 }
 
 /**
- * Each move changes the sites, and so outdates the previews of the others. A write therefore repeats its dry run, goes on
- * only if that has the effects on screen, and names its revision.
+ * Returns the plan that moves pools to another site or VRF. Each move changes the sites, and so outdates the previews of the
+ * other rows. A write therefore repeats its dry run, continues only if the effects are still those on screen, and sends that dry
+ * run's revision.
  * @param {string} tenant
  * @param {Target[]} rows
  * @param {{parent?: string, space?: string, resizeParents: boolean}} body
@@ -126,7 +128,8 @@ function movePlan(tenant, rows, body) {
       if (state === "unchecked") {
         const carrier = ancestors(pool).find(({ name }) => rows.some((other) => other.name === name));
         if (carrier) return `It stays in ${carrier.name}, and moves with it.`;
-        // Both would pass their dry runs.
+        // Refuse a pool that overlaps another selected pool: their separate dry runs would both pass, but they cannot
+        // share the new VRF.
         const rival = newSpace && [...previews.keys()].find((other) => overlap(other, row));
         if (rival) throw refusal("", `It overlaps ${rival.name}, which is also selected.`);
         const preview = /** @type {PlanChange} */ (await send(request));
@@ -164,7 +167,7 @@ function effectsOf(row, { before, after, holdersTotal, differences = [], access 
 }
 
 /**
- * The inherited settings that differ below another site. The API's preview lacks them.
+ * Describes the inherited settings of `pool` that change if it moves into `site`. The API's preview does not list them.
  * @param {Pool} pool
  * @param {Pool} [site]
  */

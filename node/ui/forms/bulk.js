@@ -16,8 +16,8 @@ import { inWords } from "../widgets/values.js";
 import { openPreview } from "./rows.js";
 
 /**
- * @typedef {Omit<Snapshot, "revision"> & {revision?: number, space?: string}} Target A released claim has no revision. A pool
- *   has the generation 0, and its `poolName` is its parent.
+ * @typedef {Omit<Snapshot, "revision"> & {revision?: number, space?: string}} Target The claim or pool of one row. A released
+ *   claim has no revision. A pool has the generation 0, and its `poolName` is its parent.
  */
 
 /**
@@ -25,7 +25,7 @@ import { openPreview } from "./rows.js";
  * @property {Target[]} rows
  * @property {string} noun
  * @property {(settled: Job[]) => void} onSettled
- * @property {(key: string) => void} [showLabel] Gives a label a column.
+ * @property {(key: string) => void} [showLabel] Adds a column for the label `key` to the table.
  */
 
 /** @typedef {"unknown" | "refused" | "unsent" | "ready" | "done" | "same" | "unchecked"} State */
@@ -36,14 +36,14 @@ import { openPreview } from "./rows.js";
  * @property {State} state
  * @property {string} [detail] The reason for the state.
  * @property {boolean} [isInDoubt] An earlier write may have been applied.
- * @property {boolean} [isPatched] Of an edit's two writes, only the handover remains.
+ * @property {boolean} [isPatched] The edit's PATCH has succeeded, so only the handover to a new owner remains.
  */
 
 /**
  * @typedef {object} Plan
- * @property {(target: Target) => HTMLElement[]} changes Empty if the row is already as requested.
- * @property {(job: Job, send: (request: Request) => Promise<unknown>) => Promise<string | void>} run Throws to refuse the row. A
- *   dry run may return a remark.
+ * @property {(target: Target) => HTMLElement[]} changes Describes a row's changes. Empty if the row is already as requested.
+ * @property {(job: Job, send: (request: Request) => Promise<unknown>) => Promise<string | void>} run Sends a row's requests.
+ *   Throws to refuse the row. A dry run may return a remark.
  * @property {boolean} [isSequential] Rows affect each other, so only one is in flight.
  * @property {() => void} [onWritten]
  * @property {(target: Target) => string[]} commands
@@ -53,14 +53,15 @@ import { openPreview } from "./rows.js";
 /**
  * @typedef {object} BulkSpec
  * @property {string} title
- * @property {string} noun What a row is.
+ * @property {string} noun The word for a row, such as "host".
  * @property {string} introduction
  * @property {Content} [fields]
  * @property {string} submit A verb, such as "Save".
- * @property {string} done Its participle.
+ * @property {string} done The past participle of `submit`, such as "Saved".
  * @property {boolean} [danger]
  * @property {(written: Target[]) => () => void} [offerUndo] Called after each round of writes. Returns the action of Undo.
- * @property {() => Plan | undefined} plan Reads the fields. Undefined while they ask for nothing. May throw a `refusal`.
+ * @property {() => Plan | undefined} plan Reads the fields. Returns undefined while they ask for no change. May throw a
+ *   `refusal`.
  */
 
 /**
@@ -69,7 +70,7 @@ import { openPreview } from "./rows.js";
  * @param {(settled: Job[]) => void} onSettled Gets the jobs that have a final result, after each round of writes.
  */
 export function openBulkDialog(targets, spec, onSettled) {
-  /** @type {Record<State, Parameters<typeof badge>>} In the order of the rows, so that problems are seen first. */
+  /** @type {Record<State, Parameters<typeof badge>>} Each state's badge. Rows are sorted in this order, problems first. */
   const states = {
     unknown: ["Outcome unknown", "warning"],
     refused: ["Refused", "bad"],
@@ -236,7 +237,7 @@ export function openBulkDialog(targets, spec, onSettled) {
       return `Stopped: ${summary()}`;
     },
   });
-  // A stray Enter must not confirm a release.
+  // In a dangerous dialog, keep the focus off the submit button, so that a stray Enter cannot confirm a release.
   if (spec.danger) dialog.querySelector("button")?.focus();
   return dialog;
 }

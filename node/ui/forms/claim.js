@@ -26,7 +26,10 @@ import { ANNOTATIONS, GRACE, LABELS, MANAGER, NOTE, RECLAIM_POLICY, settingField
 const OWNER = { name: "owner", label: "Owner", placeholder: "optional, without spaces, such as team/host" };
 /** @type {Setting} */
 const LEASE = { name: "ttlSeconds", label: "Lease", kind: "duration", flag: "ttl", advanced: true };
-/** @type {Setting[]} With the owner, the DNS name and the MAC address, these are the API's editable fields, as a test checks. */
+/**
+ * @type {Setting[]} The settings of a claim. A test checks that these, with the owner, the DNS name and the MAC address, are the
+ *   API's editable fields.
+ */
 const SETTINGS = [
   NOTE,
   LABELS,
@@ -49,7 +52,7 @@ const SHARED = ["dns-name", "mac", "owner", "description"];
  */
 export function claimNext(tenant, pool) {
   const { defaultPrefixLength, minPrefixLength, maxPrefixLength } = pool.status;
-  // Without a default, offer one address, or a /64 if this is an IPv6 pool of subnets.
+  // If the pool has no default size, offer its smallest block, or a /64 if it is an IPv6 pool of subnets.
   const usual = maxPrefixLength >= 64 && minPrefixLength < 64 ? 64 : maxPrefixLength;
   const spec = claimSpec(tenant, pool, defaultPrefixLength ?? usual, (length) => ({ prefixLength: length }));
   openDialog(
@@ -74,7 +77,8 @@ export function claimBlockForm(tenant, pool, initial, onClaimed) {
   const { element, check, refresh } = createForm(spec);
   const size = /** @type {HTMLSelectElement} */ (element.elements.namedItem("prefixLength"));
   size.addEventListener("change", () => {
-    // A larger block may overlap an allocation. The form then stays, and shows the refusal.
+    // Change the map's selection only if the resized block is free. If it overlaps an allocation, the form stays and
+    // shows the refusal.
     const length = Number(size.value);
     check().then(
       (isFree) => isFree && length === Number(size.value) && replace(hrefWith({ select: ip.cidr(ip.resize(selected, length)) })),
@@ -96,7 +100,7 @@ export function claimBlockForm(tenant, pool, initial, onClaimed) {
 /**
  * @param {string} tenant
  * @param {Pool} pool
- * @param {number} length The size to start with.
+ * @param {number} length The prefix length that the form starts with.
  * @param {(length: number) => {cidr?: string, prefixLength?: number}} block
  * @param {(claim: Claim) => void} [onClaimed] By default, shows the claim on the map.
  * @returns {FormSpec}
@@ -204,7 +208,8 @@ export function editClaim(tenant, claim, others) {
 }
 
 /**
- * A handover cannot name a revision, so the patch comes first even if it is empty.
+ * Returns the writes that edit a claim: a patch, and then a handover if the owner changes. A handover cannot check the claim's
+ * revision, so the patch is sent for that check even if it is empty.
  * @param {string} tenant
  * @param {Claim} claim
  * @param {Values} edited
@@ -227,7 +232,7 @@ function editWrites(tenant, { name, status: { revision, generation }, ...claim }
 }
 
 /**
- * Releases the generation that is on screen. If the name was claimed again meanwhile, the new claim stays.
+ * Opens the dialog that releases a claim. The request names the generation on screen, so a newer claim of the same name stays.
  * @param {string} tenant
  * @param {Claim} claim
  * @param {Claim[]} others The host's claims in the other address family.
@@ -257,7 +262,8 @@ export function releaseClaim(tenant, claim, others) {
     preview: () =>
       grace ? `${pool} has a grace period of ${duration(grace)}.` : `Make sure that nothing uses ${cidr} any more.`,
     done: async () => {
-      // Releasing an ended generation also succeeds, so only the claim's present state tells the two cases apart.
+      // A release also succeeds if its generation had already ended. Read the name again to see whether a newer claim
+      // has it.
       const newer = await get(tenantPath(tenant, "claims", name)).catch(() => undefined);
       if (newer) toast(`${name} had already been released. A newer ${noun} of that name was left alone.`);
       if (!newer || released.length > 1) offerUndo(tenant, released.slice(newer ? 1 : 0));

@@ -1,5 +1,6 @@
-// Edits and releases several claims together. Each write names the revision or generation of its claim's snapshot.
-// Revisions never repeat, so a newer claim of the same name is refused like any other change.
+// Edits and releases several claims together. Each write names the revision or generation that its claim had when the
+// user selected it. Revisions never repeat, so the write is refused if the claim has changed, or if a newer claim has
+// taken its name.
 
 /** @import {Snapshot} from "../pages/claim-rows.js" */
 /** @import {Plan, Selected, Target} from "./bulk.js" */
@@ -65,12 +66,13 @@ function editPlan(tenant, { owner, ...body }, flags) {
       const claim = job.target;
       const path = tenantPath(tenant, "claims", claim.name);
       try {
-        // A handover cannot name a revision, so the patch is sent even if it is empty.
+        // A handover cannot check the claim's revision, so the patch is sent for that check even if it is empty.
         if (!job.isPatched) await send({ method: "PATCH", path, headers: { "If-Revision": String(claim.revision) }, body });
       } catch (error) {
         if (!isConflict(error)) throw error;
         const now = await read(tenant, claim.name);
-        // The newer revision may be that of an earlier attempt, whose response was lost.
+        // If an earlier attempt's response was lost, that attempt may have caused the conflict. Continue if the claim
+        // already has the edited values.
         const isOwn = job.isInDoubt && patched(claim).length > 0 && now?.generation === claim.generation && !patched(now).length;
         if (!isOwn) throw conflict(claim, now);
       }
@@ -101,7 +103,8 @@ export function releaseClaims(tenant, { rows: claims, noun, onSettled }) {
     commands: ({ name, generation }) => [ipamctl(tenant, ["claim", "release", name], { generation, yes: true })],
     async run({ target: claim, isInDoubt }, send) {
       const { name, generation, revision } = claim;
-      // Releasing an ended generation also succeeds, although a renamed claim still has its block.
+      // Read the claim first. The API reports success for a generation that has already ended, even if the claim was
+      // only renamed and still has its block.
       const now = await read(tenant, name);
       if (isInDoubt && now?.generation !== generation) {
         const space = pools.byName.get(claim.poolName ?? "")?.status.space;

@@ -12,7 +12,7 @@ const DEFAULT_ENDPOINT = "http://127.0.0.1:7400";
  * A command line, quoted for a POSIX shell.
  * @param {string} tenant Empty for a command that is not about one tenant.
  * @param {string[]} words The subcommand and its arguments.
- * @param {Flags} [flags] With `editor`, the others are left out, because they would make only a part of the change.
+ * @param {Flags} [flags] If `editor` is set, all other flags are left out, because they would make only a part of the change.
  */
 export function ipamctl(tenant, words, flags = {}) {
   const endpoint = root.href.replace(/\/$/, "");
@@ -21,14 +21,17 @@ export function ipamctl(tenant, words, flags = {}) {
   const options = Object.entries(all).flatMap(([name, value]) => {
     if (value === undefined || value === false) return [];
     if (value === true) return [`--${name}`];
-    // After a space, a value with a leading dash would be read as a flag.
+    // Join a value that starts with a dash to its flag with `=`. After a space, it would be read as another flag.
     return [value].flat().map((item) => `--${name}${String(item).startsWith("-") ? "=" : " "}${quote(String(item))}`);
   });
   const start = ["ipamctl", ...(tenant ? ["-t", tenant] : []), ...words].map(quote).join(" ");
   return [start, ...options].join(" ");
 }
 
-/** The flags with which a first command reaches a secured node. A browser knows no paths, so these are the usual file names. */
+/**
+ * Returns the flags `ca-file` and `token-file`, which a newly installed `ipamctl` needs to reach a secured node. A browser knows
+ * no local paths, so the values are the usual file names.
+ */
 export function credentialFlags() {
   const { accessControl } = session.identity ?? {};
   const holder = hasRole("admin") ? "admin" : "my";

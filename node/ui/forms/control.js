@@ -6,7 +6,7 @@ import { h, patch } from "../lib/dom.js";
 
 /**
  * @typedef {object} Field
- * @property {string} name The API's name for the field, so that refusals find it.
+ * @property {string} name The API's name for the field, so that a refusal appears at the field that it names.
  * @property {string} [alias] A second name that refusals may use.
  * @property {string} label
  * @property {"lines" | "checkbox" | "radio"} [type]
@@ -22,8 +22,8 @@ import { h, patch } from "../lib/dom.js";
  */
 
 /**
- * @typedef {Partial<Pick<Field, "label" | "value" | "options" | "placeholder" | "hint">> & {hidden?: boolean}} Proposal How a
- *   field follows the others. A value that the user entered is neither replaced nor hidden.
+ * @typedef {Partial<Pick<Field, "label" | "value" | "options" | "placeholder" | "hint">> & {hidden?: boolean}} Proposal Changes
+ *   to a field in response to the other fields of its form. A value that the user entered is neither replaced nor hidden.
  */
 
 let nextId = 0;

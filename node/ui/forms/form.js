@@ -18,8 +18,8 @@ import { createField } from "./control.js";
 
 /**
  * @typedef {object} Form An open form.
- * @property {() => Values} values Those of the fields that are shown.
- * @property {() => Values} entered Those that the user has changed.
+ * @property {() => Values} values The values of the visible fields.
+ * @property {() => Values} entered The values of the visible fields that the user has changed.
  * @property {(name: string, proposal: Proposal) => void} propose
  * @property {(name: string, value: string) => void} enter Acts as if the user had entered the value.
  * @property {() => void} refresh Checks the input again.
@@ -27,35 +27,38 @@ import { createField } from "./control.js";
  */
 
 /**
- * @typedef {() => Promise<{undo: () => Promise<unknown>, remains: string} | undefined>} Step A change that the form's write
- *   needs. `remains` describes the change, in case it cannot be undone. The result is undefined if there was nothing to change.
+ * @typedef {() => Promise<{undo: () => Promise<unknown>, remains: string} | undefined>} Step A preparatory change that the form's
+ *   write needs. `remains` describes the change, in case it cannot be undone. The result is undefined if there was nothing to
+ *   change.
  */
 
-/** @typedef {Record<string, string>} Values A checkbox is "true" or "". */
+/** @typedef {Record<string, string>} Values A form's values by field name. A checkbox is "true" or "". */
 
 /**
- * @typedef {Request & {command: string, further?: Request[]}} Write The command is empty while there is nothing to do. The
- *   `further` requests follow one by one, if the API has no single request for the change. All are checked first.
+ * @typedef {Request & {command: string, further?: Request[]}} Write A form's request, with its `ipamctl` command, which is empty
+ *   while there is nothing to do. If the API has no single request for the change, the `further` requests follow one by one. All
+ *   requests get a dry run first.
  */
 
 /**
  * @typedef {object} FormSpec
  * @property {Field[]} fields
  * @property {string | ((values: Values) => string)} submit
- * @property {(form: Form) => void} [adapt] Makes proposals, at the start and after each input.
- * @property {(problem: Problem, form: Form) => Content} [remedy] Shown with a refusal at its field.
+ * @property {(form: Form) => void} [adapt] Adjusts the fields with `form.propose`, at the start and after each input.
+ * @property {(problem: Problem, form: Form) => Content} [remedy] A way to resolve a refusal, shown at the refused field.
  * @property {boolean} [danger]
  * @property {(values: Values, edited: Values, form: Form) => Write | Promise<Write>} request May throw a `refusal`.
  * @property {(answer: any, status: number) => Content} [preview] Describes a dry run's result. May throw a `refusal`.
  * @property {(answer: any) => Content} [details] Shown below the preview.
  * @property {(answer: any) => Promise<string>} [warn] A warning about a dry run's result, or "". It does not prevent the write.
  * @property {(answer: any) => object} [pin] Body fields that tie the write to the dry run that is on screen.
- * @property {(answer: any, warning: string) => unknown} done Gets the warning again, which a quick user has not seen.
+ * @property {(answer: any, warning: string) => unknown} done Called after the write. Gets the dry run's warning, which a quick
+ *   user may have missed.
  */
 
 const CHECK_DELAY_MS = 250;
 const RETRY_DELAY_MS = 1000;
-/** Refusals whose API message makes little sense in a form. */
+/** Messages by problem code, which replace API messages that make little sense in a form. */
 const EXPLANATIONS = new Map([
   [
     "revision_mismatch",
@@ -70,14 +73,14 @@ const PARTIAL = "The first part of the change was saved. The message below conce
  * An error that the form shows at a field.
  * @param {string} field
  * @param {string} detail
- * @param {string} [code] With "required", it is shown only on submit.
+ * @param {string} [code] An error with the code "required" is shown only on submit.
  */
 export function refusal(field, detail, code = "invalid_field") {
   return new ApiError({ status: 422, code, field, detail });
 }
 
 /**
- * Several writes as one.
+ * Combines several writes into one `Write`, whose requests are sent in order.
  * @param {Write[]} writes At least one.
  * @returns {Write}
  */
@@ -117,9 +120,11 @@ export function createForm(spec, close) {
   const begin = sequence();
   let timer = 0;
   let isSending = false;
-  /** The last write may have been applied. Its repeat then skips the dry run, which would report a conflict. */
+  /**
+   * True if the last write may have been applied. A retry then skips the dry run, which would report a conflict with that write.
+   */
   let isInDoubt = false;
-  /** @type {Request[]} The requests of the last write. A repeat sends the same ones, from the first without an answer. */
+  /** @type {Request[]} The requests of the last write. A retry resumes at the first request that got no response. */
   let requests = [];
   /** @type {unknown[]} */
   let answers = [];
@@ -154,7 +159,7 @@ export function createForm(spec, close) {
       text = request.command;
       return [request, ...(request.further ?? [])];
     } finally {
-      // Input that cannot be parsed has no command.
+      // If the input could not be parsed, `text` is still empty, which clears the command on screen.
       if (isLatest()) patch(command, unbroken(text));
     }
   }
@@ -236,7 +241,7 @@ export function createForm(spec, close) {
     const made = [];
     /** @param {string} text */
     const warn = (text) => (element.isConnected ? outcome.prepend(h("p", { class: "callout warning" }, text)) : toast(text));
-    // The write must be the one that the steps were made for.
+    // Disable the form while the steps run, so that the user cannot change the write that they prepare.
     element.inert = true;
     try {
       for (const step of steps) made.push(await step());
@@ -247,7 +252,8 @@ export function createForm(spec, close) {
       if (isTemporary(problem)) warn("The range may or may not have been changed. Try again, or check it on the map.");
     }
     for (const change of answers.length > 0 ? [] : made.filter((it) => it !== undefined).reverse()) {
-      // A write without an answer may still be applied, and its repeat needs the change too.
+      // Do not undo a step if the write got no response: the write may still be applied, and a retry needs the step
+      // too.
       if (isInDoubt) warn(change.remains);
       else await change.undo().catch((error) => warn(`${change.remains} Undoing that failed: ${problemOf(error).detail}`));
     }
@@ -257,7 +263,7 @@ export function createForm(spec, close) {
 
   async function send() {
     if (!requireFields()) return;
-    // A pinned write is only sent once its preview has been on screen.
+    // A write that is tied to its preview (`spec.pin`) is sent only once that preview has been on screen.
     if (spec.pin && !pinned) return void (await check());
     if (!spec.pin && !isInDoubt && !(await check())) return;
     if (!isInDoubt) [requests, answers] = [[], []];
@@ -304,7 +310,7 @@ export function createForm(spec, close) {
     adapt();
     isInDoubt = false;
     pinned = undefined;
-    // The answer to an earlier input must not be pinned.
+    // Discard any dry run in flight, so that its result for the earlier input is not tied to the write.
     if (spec.pin) begin();
     checkAfter(CHECK_DELAY_MS);
   });
@@ -330,7 +336,7 @@ export function openDialog(title, introduction, spec) {
   dialog.addEventListener("close", () => dialog.remove());
   document.body.append(dialog);
   dialog.showModal();
-  // A stray Enter must not confirm a deletion.
+  // Focus Cancel in a dangerous dialog, so that a stray Enter cannot confirm a deletion.
   if (spec.danger) /** @type {HTMLElement | null} */ (dialog.querySelector('[data-key="Cancel"]'))?.focus();
   return dialog;
 }
@@ -346,7 +352,7 @@ function valuesOf(fields) {
  * @param {Field[]} fields
  */
 function messagesOf(problem, fields) {
-  /** @param {string} [path] Such as `labels.team` or `cidrs[1]`. */
+  /** @param {string} [path] A field's path in a problem, such as `labels.team` or `cidrs[1]`. */
   const named = (path) =>
     fields.find(({ name, alias = name }) => [name, alias].some((it) => `${path}.`.replace("[", ".").startsWith(`${it}.`)));
   /** @type {Map<string, string>} */
@@ -366,7 +372,7 @@ export async function copy(element) {
     await navigator.clipboard.writeText(element.textContent ?? "");
     toast("Copied.");
   } catch {
-    // The clipboard needs HTTPS or localhost.
+    // The clipboard API needs HTTPS or localhost. Without it, select the text for the user to copy.
     getSelection()?.selectAllChildren(element);
     toast("The text is selected. Press Ctrl+C to copy it.");
   }

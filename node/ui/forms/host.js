@@ -10,7 +10,7 @@ import { pools } from "../state/pools.js";
 import { refusal } from "./form.js";
 
 const HITS_MAX = 1000;
-/** Each `name` is that of the label, of the form's field and of the flag of `ipamctl`. */
+/** The fields for a host's DNS name and MAC address. Each `name` is also the label's key and the flag of `ipamctl`. */
 const FIELDS = [
   { name: "dns-name", label: "DNS name", example: "web.example.org", parse: parseDnsName },
   { name: "mac", label: "MAC address", example: "02:00:5e:10:00:01", parse: parseMac },
@@ -44,7 +44,7 @@ export function othersField(others, action, value) {
 /**
  * The fields that were edited, as a merge patch of the labels and as `ipamctl` flags. An emptied field removes its label.
  * @param {Values} edited
- * @param {object} [typed] What was changed in the field for all other labels.
+ * @param {object} [typed] The labels entered in the field "Labels", which must not include `dns-name` or `mac`.
  */
 export function hostEdit(edited, typed = {}) {
   const entries = FIELDS.flatMap(({ name, label, parse }) => {
@@ -62,7 +62,7 @@ export function hostEdit(edited, typed = {}) {
 }
 
 /**
- * A warning if a claim describes a host, but has several addresses.
+ * Returns a warning if a claim has a host's DNS name or MAC address, but holds more than one address.
  * @param {Claim} claim
  */
 export function subnetWarning({ labels, status }) {
@@ -72,9 +72,10 @@ export function subnetWarning({ labels, status }) {
 }
 
 /**
- * A warning if other claims have this claim's DNS name in its family or its MAC address in its subnet, or if that is unknown.
+ * Returns a warning if another claim has this claim's DNS name in the same address family, or its MAC address in the same subnet.
+ * Also warns if the check fails.
  * @param {string} tenant
- * @param {Claim} claim It may be the result of a dry run.
+ * @param {Claim} claim An existing claim, or the result of a dry run.
  */
 export async function repeatedLabelsWarning(tenant, claim) {
   const warnings = await Promise.all(FIELDS.map(({ name }) => labelWarning(tenant, claim, name)));
@@ -97,7 +98,7 @@ async function labelWarning(tenant, { name, labels, status }, key) {
   const spaceOf = (pool) => (typeof pool === "string" ? pools.byName.get(pool)?.status.space : undefined);
   const space = spaceOf(status.pool);
   try {
-    /** @type {Page<SearchHit>} A label selector would miss labels in other notations. */
+    /** @type {Page<SearchHit>} Uses the search, because a label selector would miss the value in another notation. */
     const { items } = await list(tenantPath(tenant, "search"), { q: value }, HITS_MAX);
     const others = items.filter(
       (hit) =>
@@ -105,7 +106,7 @@ async function labelWarning(tenant, { name, labels, status }, key) {
         hit.name !== name &&
         hit.cidrs?.some((cidr) => (isMac ? ip.contains(subnet, ip.prefix(cidr)) : subnet.bits === ip.prefix(cidr).bits)) &&
         normalized(hit.labels?.[key]).includes(value) &&
-        // The space of another tenant's pool is not known, so it counts as the same.
+        // The space of another tenant's pool is unknown, so assume that it is the same as this claim's space.
         (!space || space === (spaceOf(hit.pool) ?? space)),
     );
     const names = others.map((hit) => hit.name).join(", ");

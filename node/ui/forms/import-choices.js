@@ -1,4 +1,5 @@
-// The choices in an import's preview. Each adds something to the result of `ipamctl import`, and appears only if a row needs it.
+// The options in an import's preview. Each option adds something to what `ipamctl import` would create, and appears
+// only if a row needs it.
 
 /** @import {Sheet} from "../sheet/types.js" */
 /** @import {Pool} from "../types.js" */
@@ -49,10 +50,10 @@ export function createChoices() {
       skipsUnclear: skips.checked,
     }),
     /**
-     * A sheet starts without any choice. Typed lines start with the defaults of "Add a subnet" and "Add a site", and an
-     * export of 0.6.0 with its routers and all its columns.
+     * Sets the initial choices. A sheet starts with none. Typed lines start with the defaults of "Add a subnet" and "Add a site".
+     * An export of ipamd 0.6.0 starts with its routers and all its columns chosen.
      * @param {Sheet[]} sheets
-     * @param {Pool} [pool] The one on whose page the import began.
+     * @param {Pool} [pool] The pool on whose page the import began.
      */
     reset(sheets, pool) {
       const isTyped = sheets.some(({ grid }) => grid.isTyped);
@@ -70,7 +71,8 @@ export function createChoices() {
       element.hidden = !Object.values(asked).some(Boolean);
       const extras = sheets.flatMap((sheet) => sheet.columns.filter(({ extra, isChosen }) => extra && !isChosen));
       columnNames.textContent = `Also import ${[...new Set(extras.map(({ title }) => title))].join(", ")}`;
-      // The consent is for the rows on screen.
+      // Untick "Leave out the unclear rows" whenever it is hidden: the user agreed only for the rows that were on
+      // screen.
       if (!asked.skipsUnclear) skips.checked = false;
     },
   };

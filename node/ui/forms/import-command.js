@@ -6,7 +6,7 @@
 import { h } from "../lib/dom.js";
 import { credentialFlags, ipamctl } from "./command.js";
 
-/** @type {Record<string, string>} The field of `--column` for each meaning that has another name there. */
+/** @type {Record<string, string>} Maps a column's meaning to its name in `ipamctl import --column`, where the two differ. */
 const FIELDS = {
   site: "label:site",
   "label:dns-name": "dns-name",
@@ -21,13 +21,13 @@ const FIELDS = {
 
 /**
  * @param {string} tenant
- * @param {string[]} fileNames None for pasted cells.
+ * @param {string[]} fileNames Empty if the user pasted the cells.
  * @param {Sheet[]} sheets
- * @param {Pool} [pool] The one on whose page the import began.
+ * @param {Pool} [pool] The pool on whose page the import began.
  */
 export function importCommand(tenant, fileNames, sheets, pool) {
   const included = sheets.filter(({ isIncluded }) => isIncluded);
-  // A text file is one sheet, named after the file.
+  // A text file is one sheet, named after the file. If the user left that sheet out, leave the file out of the command.
   const isLeftOut = (/** @type {string} */ file) =>
     sheets.some(({ grid, isIncluded }) => !isIncluded && grid.separator && grid.name === file.replace(/(?<=.)\.[a-z]+$/i, ""));
   const files = fileNames.filter((file) => !isLeftOut(file)).map((name) => name.replace(/^-/, "./-"));

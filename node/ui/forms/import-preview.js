@@ -20,7 +20,7 @@ const STATES = /** @type {const} */ ({
   different: ["Different", "warning"],
   skipped: ["Skipped", "neutral"],
   refused: ["Refused", "bad"],
-  /** The row may mean any address, so it stops the import. */
+  /** An unclear row might refer to any address, so it stops the import. */
   unclear: ["Unclear", "bad"],
   unknown: ["Unknown", "warning"],
 });
@@ -29,7 +29,10 @@ const KINDS = ["site", "subnet", "DHCP range", "host", "block", "reservation"];
 /** @param {string | undefined} text */
 const address = (text) => text && h("span", { class: "address" }, ip.short(text));
 
-/** @type {Record<string, (row: Row) => Content>} A column that is empty in every row is left out. */
+/**
+ * @type {Record<string, (row: Row) => Content>} Renders the preview's cells, by column title. A column that is empty in every row
+ *   is left out.
+ */
 const COLUMNS = {
   Kind: ({ kind, state }) => state !== "skipped" && kind,
   Address: ({ body, network }) => address(network ? ip.cidr(network.block) : body.cidr),
@@ -44,7 +47,7 @@ const COLUMNS = {
 };
 
 /**
- * One table for each sheet.
+ * Returns one preview table for each sheet.
  * @param {Row[]} rows
  */
 export function previewTables(rows) {
@@ -64,7 +67,7 @@ export function previewTables(rows) {
 }
 
 /**
- * Such as "5 to add, 1 skipped."
+ * Counts the rows by state, in a sentence such as "5 to add, 1 skipped."
  * @param {Row[]} rows
  */
 export function countStates(rows) {
@@ -76,7 +79,7 @@ export function countStates(rows) {
 }
 
 /**
- * Such as "Add 1 site and 4 subnets, update 2 hosts".
+ * Returns the label of the submit button, such as "Add 1 site and 4 subnets, update 2 hosts".
  * @param {Row[]} pending
  */
 export function describeAction(pending) {
@@ -92,7 +95,7 @@ export function describeAction(pending) {
 }
 
 /**
- * Names everything in the sheets that has no row in the preview.
+ * Returns the notices that name what the import ignores: sheets, columns and comments on cells.
  * @param {Sheet[]} sheets
  * @param {boolean} [addsColumns]
  */
@@ -114,7 +117,7 @@ export function omissions(sheets, addsColumns) {
 
 /** @param {Row} row */
 function details({ body, network }) {
-  // A subnet's VLAN has a column of its own.
+  // Leave out the label `vlan` if the preview's column VLAN already shows its value.
   const { vlan, ...others } = body.labels ?? {};
   const labels = vlan === String(network?.vlan) ? others : body.labels;
   const settings = {

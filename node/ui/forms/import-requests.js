@@ -23,15 +23,16 @@ import { explain } from "./rows.js";
 /** @typedef {{dryRun?: true}} Query */
 /** @typedef {Map<Row, Claim>} Rivals For each row, the claim that has its name but not its address, or the reverse. */
 
-/** The API's limit. */
+/** The API's limit on the number of operations in a batch. */
 const BATCH_MAX = 1000;
-/** Few enough that long notes do not make a request too large. */
+/** The number of claims that an import sends in one batch. It is low enough that long notes do not make the request too large. */
 const HOSTS_PER_REQUEST = 250;
 /** @type {Query} */
 const DRY_RUN = { dryRun: true };
 
 /**
- * Reads the pools again, because those on screen may lack the ones that were just added.
+ * Reads what an import needs to know about the tenant. The pools are read again, because the list on screen may lack pools that
+ * were just added.
  * @param {string} tenant
  * @returns {Promise<Tenant>}
  */
@@ -43,7 +44,8 @@ export async function readTenant(tenant) {
 }
 
 /**
- * Finds out what would happen to each row, and gives hosts without an address the one that they will ask for.
+ * Finds out with dry runs what would happen to each row. A host without an address gets the address that the dry run chose, which
+ * the import then asks for.
  * @param {string} tenant
  * @param {Row[]} rows
  * @param {boolean} updates Whether existing objects get the values of their rows.
@@ -62,13 +64,15 @@ export async function checkRows(tenant, rows, updates, isLatest) {
       settleRefusal(row, problem);
     }
   }
-  // The node refuses a whole batch if the user may not make one of its claims.
+  // Check each claim's access role here, because the node refuses a whole batch if the user may not make one of its
+  // claims.
   for (const row of claims.filter(followHolder)) {
     const { router, inDhcpRange, exported, pool } = row.body;
     const role = router || inDhcpRange || exported ? "operator" : "user";
     if (!hasRole(role, tenant, nearestPool(row))) settle(row, "refused", `It needs the role ${role} in ${pool.name ?? pool}.`);
   }
-  // A claim that another row lists is neither moved nor renamed.
+  // Collect the names and addresses that the rows list. An existing claim that another row lists is neither moved nor
+  // renamed.
   const listed = new Set(rows.flatMap(({ body, network }) => (network ? [] : [body.name, `${body.pool} ${body.cidr}`])));
   for (const some of inParts(claims.filter((row) => followHolder(row) && row.body.cidr)))
     if (isLatest()) await checkClaims(tenant, some, listed, updates);
@@ -87,14 +91,16 @@ export async function checkRows(tenant, rows, updates, isLatest) {
   const unplaced = claims.filter((row) => isPending(row) && !row.body.cidr);
   const pool = unplaced[0]?.body.pool;
   if (!pool || !isLatest()) return;
-  // The address of a refused row is probably in use, so the dry run keeps it from the others too.
+  // Reserve the addresses of all rows in the dry run, so that no other host gets one. That includes refused rows, whose
+  // addresses are probably in use.
   const taken = rows.filter(({ inside, body }) => inside?.name === pool && body.cidr).flatMap(({ body }) => blocksIn(body.cidr));
   if (taken.length + unplaced.length > BATCH_MAX) throw new TooLarge(BATCH_MAX, "hosts into a subnet that chooses addresses");
   await sendClaims(tenant, unplaced, DRY_RUN, placeholders(pool, taken, []));
 }
 
 /**
- * Creates or updates the pending rows. It stops at a request without an answer, since the others would each wait for the same timeout.
+ * Creates or updates the pending rows. Stops at the first request whose outcome is unknown, because the remaining requests would
+ * each wait for the same timeout.
  * @param {string} tenant
  * @param {Row[]} rows
  * @param {() => void} onProgress
@@ -112,7 +118,8 @@ export async function addRows(tenant, rows, onProgress) {
     } catch (error) {
       const problem = problemOf(error);
       const isInDoubt = isTemporary(problem) || problem.status === 500;
-      // A refusal says nothing about an earlier attempt.
+      // A row in the state `unknown` stays in it after a refusal, because the earlier attempt may still have been
+      // applied.
       for (const it of some.filter(isPending))
         settle(it, isInDoubt || it.state === "unknown" ? "unknown" : "refused", explain(problem));
       if (isInDoubt) return;
@@ -122,7 +129,8 @@ export async function addRows(tenant, rows, onProgress) {
 }
 
 /**
- * Free blocks of a pool, or the reasons why there are none. Pools have no batch, so reservations stand in for them.
+ * Finds a free block of `pool` for each prefix length in `lengths`, outside `taken`. Returns each block, or the reason why there
+ * is none. A batch cannot create pools, so the dry run creates reservations instead.
  * @type {(tenant: string, pool: string, taken: ip.Prefix[], lengths: number[]) => Promise<(ip.Prefix | string)[]>}
  */
 async function findFree(tenant, pool, taken, lengths) {
@@ -139,7 +147,8 @@ function placeholders(pool, blocks, lengths) {
 }
 
 /**
- * A range gives single addresses, because a block that contains one claim would be refused whole.
+ * Returns the block that a CIDR names, or the addresses of a range. A range is split into single addresses, because a larger
+ * block would be refused as a whole if it contained one claim.
  * @param {string} text
  */
 function blocksIn(text) {
@@ -177,7 +186,7 @@ function inParts(rows) {
 }
 
 /**
- * If the parent is new too, the nearest existing ancestor stands in for it.
+ * Dry-runs the creation of a row's pool. If its parent is new too, the dry run uses the nearest existing ancestor instead.
  * @type {(tenant: string, row: Row) => Promise<void>}
  */
 async function checkPool(tenant, row) {
@@ -206,7 +215,8 @@ async function addPool(tenant, row) {
 }
 
 /**
- * The API replaces the whole list, so the request names the revision that the list was read at.
+ * Adds a row's DHCP range to its pool. The API replaces the whole list of ranges, so the request names the revision at which the
+ * list was read.
  * @type {(tenant: string, row: Row, query: Query) => Promise<void>}
  */
 async function addRange(tenant, { body: { pool, cidr } }, query) {
@@ -228,10 +238,10 @@ async function sendUpdate(tenant, { update, network, inside, state }, query) {
   /** @type {(step: "patch" | "move" | "newName", request: Omit<import("../state/api.js").Request, "query">) => Promise<void>} */
   const send = async (step, request) => {
     const { status } = await decode(await open({ method: "POST", ...request, query }));
-    // After a lost answer, only the remaining steps are sent again.
+    // Mark this step as done, so that a retry after a lost response sends only the remaining steps.
     if (!query.dryRun) Object.assign(update, { [step]: undefined, generation: status?.generation });
   };
-  // An edit whose answer was lost may have changed the revision itself.
+  // A retry sends no revision, because the earlier edit, whose response was lost, may itself have changed the revision.
   const headers = state === "unknown" ? undefined : { "If-Revision": String(revision) };
   if (patch) await send("patch", { method: "PATCH", path, headers, body: patch });
   // A dry run cannot move a host into a subnet that does not exist yet.
@@ -248,7 +258,8 @@ async function checkClaims(tenant, rows, listed, updates) {
   const written = new Map(rows.map((row) => [row, row.body.name]));
   const rivals = await sendClaims(tenant, rows, DRY_RUN);
   const namesakes = [...rivals].filter(([row, { name }]) => name === row.body.name);
-  // In a sheet, a host whose name is taken gets the address appended, and then the VRF too.
+  // If a host's name is taken, append its address to the name, and if that is taken too, its VRF. Rows of an export
+  // keep their names.
   let clashes = namesakes.map(([row]) => row).filter(({ cells }) => !cells);
   for (const row of clashes) row.notes.push(row.detail ?? "");
   for (let attempt = 0; attempt < 2; attempt++) {
@@ -270,7 +281,7 @@ async function checkClaims(tenant, rows, listed, updates) {
 }
 
 /**
- * Sets the state of each row from its result.
+ * Creates the rows' claims in one batch, and sets the state of each row from its result.
  * @param {string} tenant
  * @param {Row[]} rows
  * @param {Query} query
@@ -278,7 +289,8 @@ async function checkClaims(tenant, rows, listed, updates) {
  * @returns {Promise<Rivals>}
  */
 async function sendClaims(tenant, rows, query, before = []) {
-  // A role that is limited to pools may not name one that does not exist yet.
+  // If the user's role is limited to pools, the dry run names the nearest existing pool, because such a role may not
+  // name a pool that does not exist yet.
   const needsStandIn = query.dryRun && !hasRole("operator", tenant);
   const bodies = rows.map((row) =>
     needsStandIn && row.inside?.row
@@ -288,7 +300,10 @@ async function sendClaims(tenant, rows, query, before = []) {
   const results = await claimBatch(tenant, [...before, ...bodies], query);
   /** @type {Rivals} */
   const rivals = new Map();
-  /** @type {(name: string) => Promise<Claim | undefined>} A claim that an earlier row of the dry run has made does not exist. */
+  /**
+   * @type {(name: string) => Promise<Claim | undefined>} Reads a claim. Returns undefined if it does not exist, as when only an
+   *   earlier row of the dry run made it.
+   */
   const read = async (name) => {
     const response = await open({ path: tenantPath(tenant, "claims", name) });
     return response.status === 404 ? undefined : decode(response);
@@ -314,7 +329,8 @@ async function sendClaims(tenant, rows, query, before = []) {
       const isExact = query.dryRun && held?.claim && held.cidr === row.body.cidr && held.phase !== "Released";
       const holder = isExact ? await read(held.claim ?? "") : undefined;
       if (holder && holder.status.allocatedCIDR === row.body.cidr) rivals.set(row, holder);
-      // In a pool that does not exist yet, a dry run can only check the fields and the name.
+      // If the row's pool does not exist yet, a dry run can check only the fields and the name, so ignore its other
+      // refusals.
       if (!query.dryRun || !row.inside?.row || problem.fields?.length) settleRefusal(row, problem);
     } else {
       Object.assign(row.body, { cidr: body.status.allocatedCIDR, prefixLength: undefined });
@@ -335,8 +351,9 @@ async function claimBatch(tenant, claims, query) {
 }
 
 /**
- * Makes a row unclear if it has an invalid value. So too a refused subnet or range: its addresses would stay free, whereas
- * `ipamctl import` reserves them.
+ * Sets the state of a row that the node refused. The row becomes `unclear` if it has an invalid value, or if it is not a host and
+ * the refusal is not a 403: the addresses of a refused subnet or range would stay free, whereas `ipamctl import` reserves them.
+ * Any other row becomes `refused`.
  * @type {(row: Row, problem: Problem) => void}
  */
 function settleRefusal(row, problem) {

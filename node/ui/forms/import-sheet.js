@@ -11,7 +11,7 @@ import { labelKey } from "../sheet/words.js";
 const ROWS_SHOWN = 30;
 const CHARACTERS_SHOWN = 60;
 
-/** @param {Sheet} sheet The controls change it. */
+/** @param {Sheet} sheet The section's controls modify this object. */
 export function sheetSection(sheet) {
   const { grid } = sheet;
   const name = grid.name || "Pasted rows";
@@ -76,7 +76,7 @@ function cellTable({ grid, header, columns }) {
   return h("table", {}, h("thead", {}, h("tr", {}, h("td"), columns.map(columnHead))), h("tbody", {}, rows, more));
 }
 
-/** @param {Column} column The control changes its meaning. */
+/** @param {Column} column The heading's controls set `column.meaning`. */
 function columnHead(column) {
   const { title, meaning } = column;
   const isLabel = meaning.startsWith("label:") && !Object.hasOwn(MEANINGS, meaning);

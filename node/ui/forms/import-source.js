@@ -11,7 +11,10 @@ import { UnreadableFile } from "../sheet/zip.js";
 import { button } from "../widgets/parts.js";
 import { select } from "./import-sheet.js";
 
-/** A textarea takes seconds to lay out a very long text, so that is read like a file. */
+/**
+ * The longest pasted text that goes into the textarea. Longer text is read like a file, because a textarea takes seconds to lay
+ * it out.
+ */
 const TEXT_LENGTH_MAX = 100_000;
 const HINT = "or drop it here: .xlsx or CSV";
 const PLACEHOLDER = "Or paste cells, or type lines:\nberlin 10.1.0.0/16\noffice 10.1.0.0/24 10\nvoice /24 next";
@@ -43,7 +46,7 @@ export function createSource(onRead) {
   /** @type {File[]} */
   let files = [];
 
-  /** @param {File[]} next Without any, the text is read. */
+  /** @param {File[]} next The files to read. If there are none, the text in the textarea is read. */
   async function load(next) {
     const isLatest = begin();
     files = next;
@@ -75,7 +78,7 @@ export function createSource(onRead) {
   remove.hidden = true;
   picker.addEventListener("change", () => {
     load([...(picker.files ?? [])]);
-    // The same file can then be chosen again, once it is corrected.
+    // Reset the picker, so that choosing the same file again, after correcting it, fires `change`.
     picker.value = "";
   });
   for (const control of [text, separator]) control.addEventListener("input", () => load(files));

@@ -25,7 +25,7 @@ import { explain, openPreview } from "./rows.js";
 const ROWS_PER_PAGE = 300;
 const INTRODUCTION = `Sites, subnets and hosts, on one sheet or several. Up to ${count(ROWS_MAX)} rows and ${FILE_BYTES_MAX >> 20} MiB.`;
 
-/** @param {Pool} [pool] It supplies the VRF, and free blocks and addresses, for rows that name none. */
+/** @param {Pool} [pool] The pool to import into. Rows that name no VRF, block or address get them from this pool. */
 export function openImportForm(pool) {
   const { tenant } = currentRoute();
   /** @type {{sheets: Sheet[], rows: Row[], fileNames: string[]}} */
@@ -38,7 +38,7 @@ export function openImportForm(pool) {
   const source = createSource((grids, names, problem) => {
     const proposed = proposeSheets(grids, pool?.status.space ?? "");
     const key = JSON.stringify(proposed.map((sheet) => ({ ...sheet, grid: sheet.grid.name })));
-    // The user's choices last while an edited text keeps its columns.
+    // Keep the user's choices for each sheet as long as an edit of the text does not change the proposed columns.
     sheets = proposed.map((sheet, index) => (key === guesses ? { ...sheet, ...sheets[index], grid: sheet.grid } : sheet));
     if (key !== guesses) choices.reset(sheets, pool);
     [guesses, fileNames, unreadable] = [key, names, problem];
@@ -110,7 +110,7 @@ export function openImportForm(pool) {
     if (phase === "sent") choices.show({});
     return {
       rows: [
-        // Below a long table, nobody would find the command.
+        // Put the `ipamctl` command first, because nobody would find it below a long table.
         (problem || isIncomplete) && !sheets[0]?.grid.isTyped && command(),
         omissions(sheets, choices.read().addsColumns),
         previewTables(shown.slice(0, shownMax)),

@@ -15,7 +15,7 @@ import { poolEdit } from "./pool-fields.js";
 
 /**
  * @param {string} tenant
- * @param {Values} values Those of the form "Add a site".
+ * @param {Values} values The values of the form "Add a site".
  * @param {Values} settings
  * @param {() => void} onInserted
  */

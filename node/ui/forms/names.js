@@ -1,4 +1,4 @@
-// Proposes a name in place of one that is taken or not valid.
+// Proposes a replacement for a name that is taken or not valid.
 
 /** @import {Problem} from "../types.js" */
 /** @import {Form} from "./form.js" */
@@ -30,7 +30,7 @@ export function freePoolName(name, { site, family }) {
  * The button that enters a proposed name, if the problem is with the field `name`.
  * @param {Problem} problem
  * @param {Form} form
- * @param {(name: string) => string} [propose] By default, the name is only made valid.
+ * @param {(name: string) => string} [propose] Derives the proposal from the typed name. The default only makes the name valid.
  */
 export function nameRemedy({ code, field, fields }, form, propose = nameFrom) {
   const { name = "" } = form.values();

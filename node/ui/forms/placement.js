@@ -15,7 +15,7 @@ import { ipamctl } from "./command.js";
 import { lines, poolOption, sizeOptions, words } from "./fields.js";
 import { openDialog, refusal } from "./form.js";
 
-/** What `usableOnly` reserves, by `reservedAs`. */
+/** The `reservedAs` values of the addresses that a pool with `usableOnly` reserves. */
 const UNUSABLE = ["NetworkAddress", "BroadcastAddress", "AnycastAddress"];
 
 /**
@@ -25,7 +25,7 @@ const UNUSABLE = ["NetworkAddress", "BroadcastAddress", "AnycastAddress"];
  */
 export function placementFields(tenant, cidr) {
   const parents = descendants().filter(({ name }) => hasRole("operator", tenant, name));
-  // A pool of hosts is rarely a parent, so those come last.
+  // List the sites first, because a subnet is rarely the parent of another pool.
   const options = [...parents.filter(isSite), ...parents.filter((pool) => !isSite(pool))].map(poolOption);
   const codes = ["cidr_overlap", "address_taken", "family_mismatch", "not_private"];
   return [
@@ -43,7 +43,8 @@ export function placementFields(tenant, cidr) {
 }
 
 /**
- * Proposes the site around the CIDR, or a size. Returns the parent and the size that the form then has.
+ * Proposes the site that contains the typed CIDR as the parent, and a size if there is no CIDR. Returns the form's resulting
+ * parent and size.
  * @param {string} tenant
  * @param {Form} form
  * @param {Pool} [opened] The pool on whose page the form was opened.
@@ -74,7 +75,7 @@ export function adaptPlacement(tenant, { values, entered, propose }, opened) {
 }
 
 /**
- * The place as body fields and as flags.
+ * Reads the new pool's parent, block and VRF from the form, and returns them as body fields and as `ipamctl` flags.
  * @param {string} tenant
  * @param {Values} values
  */
@@ -148,8 +149,9 @@ export function placementRemedy(tenant, { code, held, pool }, form, addAround) {
 }
 
 /**
- * A pool has one address family. A network of the other family goes into the pool that contains its addresses, or to the top
- * level. The label `site` ties the network to the site, and at the top level it also gets the site's VLAN domain.
+ * Returns the remedy for a network that `site` cannot contain, because it has the other address family. The remedy puts the
+ * network into the pool that contains its addresses, or at the top level. The label `site` ties the network to the site, and at
+ * the top level the network also gets the site's VLAN domain.
  * @param {string} tenant
  * @param {Form} form
  * @param {Pool} site

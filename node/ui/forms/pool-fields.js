@@ -192,7 +192,7 @@ export async function poolEdit({ parameters, vlan, ...edited }, pool, parent) {
     Object.assign(flags, { route: undefined, "no-routes": true });
   } else body.routes &&= body.routes.map(parseRoute);
   if (body.exclude) {
-    // Entries that stay keep their reasons.
+    // An exclusion that the edit keeps also keeps its reason, which the field does not show.
     const old = exclusionsOf(pool);
     body.exclude = body.exclude.map((/** @type {string} */ text) => old.find(({ addresses }) => addresses === text) ?? text);
     if (body.exclude.some((/** @type {{reason?: string}} */ { reason }) => reason)) Object.assign(flags, EDITOR);
@@ -206,7 +206,8 @@ export async function poolEdit({ parameters, vlan, ...edited }, pool, parent) {
 }
 
 /**
- * A pool with DNS settings of its own inherits none, so the first edit copies the others.
+ * Completes an edit of DNS settings in `body` and `flags`. A pool with any DNS setting of its own inherits none, so the first
+ * edit copies the inherited settings.
  * @param {Record<string, any>} body
  * @param {Flags} flags
  * @param {Pool["dns"]} own
@@ -220,7 +221,8 @@ function editDns(body, flags, own, inherited) {
 }
 
 /**
- * Like DNS settings, parameters are inherited as a whole, so the first edit copies the others.
+ * Adds an edit of parameters to `body` and `flags`. A pool with any parameter of its own inherits none, so the first edit copies
+ * the inherited parameters.
  * @param {Record<string, any>} body
  * @param {Flags} flags
  * @param {{text?: string, hasNewVlan: boolean}} edited
@@ -232,11 +234,11 @@ function editParameters(body, flags, { text, hasNewVlan }, pool, inherited) {
   if (text === undefined) return;
   const shown = editable(pool && withoutVlanKeys(pool).parameters);
   const patch = { ...(!own && inherited), ...labelsEdit(shown, text, "parameters") };
-  // The inherited ID would contradict the pool's own.
+  // Replace a copied parameter `vlan` with the pool's own VLAN ID, which the inherited ID could contradict.
   if (patch.vlan && pool?.status.vlan) patch.vlan = String(pool.status.vlan);
   if (hasNewVlan) delete patch.vlan;
   body.parameters = own && Object.values({ ...own, ...patch }).every((value) => value === null) ? null : patch;
-  // No flag overrides the parent's parameters with none.
+  // An empty patch needs `--editor`, because no flag overrides the parent's parameters with an empty set.
   if (body.parameters) Object.assign(flags, Object.keys(patch).length > 0 ? mapFlags("parameter", patch) : EDITOR);
 }
 
@@ -245,7 +247,7 @@ function routeText({ dst, ...options }) {
   return [dst, ...Object.entries(options).map(([name, value]) => `${name}=${value}`)].join(",");
 }
 
-/** @param {string} line In the notation of `ipamctl`. */
+/** @param {string} line A route in the notation of `ipamctl`. */
 function parseRoute(line) {
   const [dst, ...parts] = line.split(",");
   const options = parts.map((part) => {

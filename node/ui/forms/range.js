@@ -72,7 +72,7 @@ export function changeRange(tenant, pool, list, old) {
  * @param {Pool} pool
  * @param {List} list
  * @param {Range} [initial]
- * @param {PoolRange} [old] The entry to replace.
+ * @param {PoolRange} [old] The DHCP range or exclusion to replace.
  */
 function rangeSpec(tenant, pool, list, initial, old) {
   const [first, last] = initial ? ends(initial).map(ip.address) : [];
@@ -112,7 +112,8 @@ function rangeSpec(tenant, pool, list, initial, old) {
 }
 
 /**
- * The first field may have a whole range or a CIDR. An IPv4 address may be only its last octet, if that is unambiguous.
+ * Parses the range that the user typed. The first field may hold a whole range or a CIDR. An IPv4 address may be given as its
+ * last octet alone, if that is unambiguous.
  * @param {Pool} pool
  * @param {Values} values
  * @param {List} list The name of the second field.
@@ -185,7 +186,8 @@ export function freeFormer(tenant, { name, status }, { range, was = "" }, onFree
 }
 
 /**
- * The API replaces a whole list, so the request names the revision that the list was read at.
+ * Returns the request that adds, replaces or removes one DHCP range or exclusion. The API replaces the whole list, so the request
+ * names the revision at which the list was read.
  * @param {string} tenant
  * @param {Pool} pool
  * @param {List} list
@@ -214,7 +216,7 @@ function replaceEntry(tenant, pool, list, { dhcpGraceSeconds: lease }, old, next
 }
 
 /**
- * What an edit leaves reserved as a former range.
+ * Returns a sentence about the addresses that an edit leaves reserved as former addresses, or "" if there are none.
  * @param {Pool} before
  * @param {Pool} after
  */

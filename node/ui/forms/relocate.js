@@ -90,7 +90,7 @@ export function moveClaim(tenant, claim) {
       return {
         method: "POST",
         path: tenantPath(tenant, "claims", name, "move"),
-        // The API needs a target. A move to the current block changes nothing.
+        // The API needs a target. Until the user enters one, send the current block: a move to it changes nothing.
         body: { ...(hasTarget ? target : { cidr: allocatedCIDR }), generation },
         command: hasTarget ? ipamctl(tenant, ["claim", "move", name], { ...target, generation }) : "",
       };
@@ -104,7 +104,7 @@ export function moveClaim(tenant, claim) {
     },
     details: () => h("p", { class: "muted after-move" }, oldBlockNotice(claim)),
     warn: (moved) => repeatedLabelsWarning(tenant, moved),
-    // A form without a target stays open.
+    // Return undefined while there is no target, so that submitting sends nothing and the form stays open.
     pin: () => (hasTarget ? {} : /** @type {any} */ (undefined)),
     done: (/** @type {Claim} */ { status }, warning) => {
       toast(`Moved ${name} from ${ip.short(allocatedCIDR)} to ${ip.short(status.allocatedCIDR)}. ${warning}`);
@@ -114,7 +114,7 @@ export function moveClaim(tenant, claim) {
 }
 
 /**
- * What happens to the block that a claim leaves. A block without a grace period is retained.
+ * Returns a sentence that says how long a moved claim's old block stays reserved. Without a grace period, the block is retained.
  * @param {Claim} claim
  */
 function oldBlockNotice({ graceSeconds, reclaimPolicy, status }) {

@@ -88,7 +88,7 @@ function movePlan(tenant, pool, choose) {
       choosing ??= choose();
       const cidr = (await choosing).get(claim) ?? refusal("", `${pool.name} has only ${pool.status.family} addresses.`);
       if (typeof cidr !== "string") throw cidr;
-      // The generation refuses a newer claim of this name, and makes a repeat harmless.
+      // With the generation, the node refuses to move a newer claim of this name, and a repeated request is harmless.
       const body = { pool: pool.name, cidr, generation: claim.generation };
       const moved = /** @type {Claim} */ (
         await send({ method: "POST", path: tenantPath(tenant, "claims", claim.name, "move"), body })
@@ -100,7 +100,8 @@ function movePlan(tenant, pool, choose) {
 }
 
 /**
- * Dry runs of single moves would all get the same address. So the pool chooses in one dry run of as many new claims.
+ * Finds the next free block of `pool` for each claim, with one dry run that creates as many new claims. Separate dry runs of the
+ * moves would all get the same address.
  * @param {string} tenant
  * @param {Pool} pool
  * @param {Target[]} claims
@@ -124,7 +125,7 @@ async function nextFree(tenant, pool, claims) {
 }
 
 /**
- * Each claim keeps its distance from the start of its subnet.
+ * Chooses a block in `pool` for each claim, at the same offset from the start of the subnet as its old block.
  * @param {Pool} pool
  * @param {Target[]} claims
  */
@@ -139,7 +140,7 @@ function sameHostParts(pool, claims) {
   for (const claim of claims) {
     const old = ip.prefix(claim.cidr);
     const block = { ...old, first: ip.prefix(subnet).first + old.first - ip.prefix(claim.subnet ?? claim.cidr).first };
-    // Both would pass their dry runs.
+    // Refuse a block that overlaps one given to an earlier claim, because their separate dry runs would both pass.
     const rival = given.find((other) => ip.contains(other.block, block) || ip.contains(block, other.block));
     blocks.set(claim, rival ? refusal("", `${rival.name} has the same host part.`) : inside(pool, block));
     given.push({ name: claim.name, block });
@@ -162,7 +163,7 @@ function consecutive(pool, claims, text) {
   let next = start.first;
   for (const claim of claims) {
     const old = ip.prefix(claim.cidr);
-    // A block starts at a multiple of its size.
+    // Round `next` up to a multiple of the block's size, where a block must start.
     const block = ip.resize({ ...start, first: next + ip.size(old) - 1n }, old.length);
     blocks.set(claim, inside(pool, block));
     next = block.first + ip.size(block);
@@ -178,7 +179,8 @@ function consecutive(pool, claims, text) {
 function inside({ name, status }, block) {
   const part = status.cidrs.find(({ cidr }) => ip.contains(ip.prefix(cidr), block));
   if (!part) return refusal("", `Its new address would be outside ${name}.`);
-  // Without `usableOnly`, a pool grants these to an exact request. But the user has not typed this address.
+  // Refuse the network and broadcast addresses. A pool without `usableOnly` grants them to an exact request, but the
+  // user has not typed this address.
   const subnet = ip.prefix(part.subnet);
   const isEnd = block.first === subnet.first || (block.bits === 32 && block.first === subnet.first + ip.size(subnet) - 1n);
   const isUnusable = isEnd && block.length === block.bits && ip.size(subnet) > 2n;

@@ -65,7 +65,7 @@ export function offerUndo(tenant, claims) {
 }
 
 /**
- * Previews the restore of one claim, and offers the others that the same request released, in any pool.
+ * Previews the restore of one claim, and offers to include the other claims that the same request released, in any pool.
  * @param {string} tenant
  * @param {Target} claim
  * @param {string} releasedAt
@@ -96,7 +96,10 @@ export function restoreClaims(tenant, claims, onSettled) {
   const fields = h("div", { hidden: true }, checkbox("No DHCP client has leased these addresses", {}));
   const noun = commonNoun(claims);
   const inDhcpRange = () => (fields.querySelector(":checked") ? true : undefined);
-  /** @type {Map<Target, Claim>} What the node would restore. A block in its grace period does not come with labels. */
+  /**
+   * @type {Map<Target, Claim>} Each claim as the node would restore it. The preview shows these values, because a block in its
+   *   grace period has no labels.
+   */
   const answers = new Map();
   /** @type {Plan} */
   const plan = {
@@ -111,7 +114,8 @@ export function restoreClaims(tenant, claims, onSettled) {
     ],
     async run({ target: claim }, send) {
       const { name, cidr, space, generation } = claim;
-      // Both would pass their dry runs, and then race.
+      // If two selected claims have the same name or address, refuse the older one. Both would pass their dry runs, and
+      // then race.
       const isRival = (/** @type {Target} */ other) => other.name === name || (other.cidr === cidr && other.space === space);
       if (claims.some((other) => other.generation > generation && isRival(other))) {
         throw refusal("", `A later ${noun} with the same name or address is also selected.`);

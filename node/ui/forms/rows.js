@@ -14,11 +14,12 @@ import { button, toast } from "../widgets/parts.js";
 
 /**
  * @typedef {object} PreviewSpec
- * @property {"add" | "bulk"} kind Its CSS class.
- * @property {Content} inputs An `input` event in them starts a new dry run.
+ * @property {"add" | "bulk"} kind The dialog's CSS class.
+ * @property {Content} inputs The dialog's fields. An `input` event in them starts a new dry run.
  * @property {() => boolean} [reset] Discards the last dry run. Returns whether the inputs need a new one.
  * @property {(isLatest: () => boolean, onProgress: () => void) => Promise<void>} check
- * @property {(isLatest: () => boolean, onProgress: () => void) => Promise<string>} send Returns the toast for a closed dialog.
+ * @property {(isLatest: () => boolean, onProgress: () => void) => Promise<string>} send Writes the rows. Returns a summary, which
+ *   becomes a toast if the dialog has been closed.
  * @property {(phase: Phase, controls: Controls) => Record<"rows" | "footnote" | "status" | "actions", Content>} view
  */
 
@@ -47,7 +48,8 @@ export function openPreview(title, introduction, spec) {
     const hadFocus = actions.contains(document.activeElement);
     const leave = button(phase === "sent" ? "Close" : "Cancel", () => dialog.close());
     const view = spec.view(phase, { check, send, stop: begin, draw, leave });
-    // A change of claims cannot be edited once it is sent, because their revisions are then out of date.
+    // The inputs of a bulk change stay disabled once it is sent, because the revisions of its rows are then out of
+    // date.
     inputs.disabled = phase === "sending" || (phase === "sent" && spec.kind === "bulk");
     results.ariaBusy = String(phase === "checking" || phase === "sending");
     patch(results, view.rows);
@@ -57,11 +59,14 @@ export function openPreview(title, introduction, spec) {
     if ((hadFocus || phase === "sent") && !dialog.contains(document.activeElement)) actions.querySelector("button")?.focus();
   }
 
-  /** Discards the dry run on screen at once, so that it cannot be applied to newer input. */
+  /**
+   * Starts a new dry run after `delayMs`. The dry run on screen is discarded at once, so that it cannot be applied to newer
+   * input.
+   */
   async function check(delayMs = 0) {
     const isLatest = begin();
     phase = spec.reset?.() === false ? "checked" : "checking";
-    // Redrawing every claim at each key press would slow down typing.
+    // Throttle a bulk dialog's drawing, because redrawing every row at each key press would slow down typing.
     if (spec.kind === "bulk") drawSoon();
     else draw();
     await sleep(delayMs);
@@ -79,7 +84,7 @@ export function openPreview(title, introduction, spec) {
     phase = "sent";
     draw();
     changed();
-    // The browser's Back button closes the dialog.
+    // Show the result as a toast if the dialog has closed meanwhile, as the browser's Back button makes it do.
     if (!dialog.open) toast(summary);
   }
 
@@ -89,7 +94,7 @@ export function openPreview(title, introduction, spec) {
     begin();
     dialog.remove();
   });
-  // Claims are selected beforehand, but rows to add have yet to be entered.
+  // A bulk dialog starts its dry run at once, because its rows are already selected. An import has no rows yet.
   if (spec.kind === "bulk") check();
   else draw();
   document.body.append(dialog);

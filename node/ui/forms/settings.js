@@ -11,15 +11,15 @@ import { labelsEdit, lines, parseDuration, parseNumber, words } from "./fields.j
  * @typedef {object} Mapping
  * @property {"text" | "number" | "duration" | "switch" | "list" | "words" | "map"} kind
  * @property {string} flag The flag of `ipamctl`.
- * @property {Flags} [cleared] The flags for an emptied field, unless they are the value `none`.
+ * @property {Flags} [cleared] The `ipamctl` flags for an emptied field. By default, `flag` gets the value `none`.
  */
 
-/** @typedef {Field & Mapping} Setting Its name is a field of the API, or a path such as `dns.domain`. */
+/** @typedef {Field & Mapping} Setting One editable setting. `name` is a field of the API, or a path such as `dns.domain`. */
 
-/** Stands for an edit that `ipamctl` has no flags for. */
+/** The flag `--editor`, which stands in for an edit that `ipamctl` has no other flags for. */
 export const EDITOR = { editor: true };
 
-/** These keys declare an object's manager (types/src/legacy.rs). */
+/** Matches the label and annotation keys that declare an object's manager or hold its records (types/src/legacy.rs). */
 const MANAGER_KEYS = /^(cni\.network|from-pod-ip|ipamd\/(namespace|spec|metadata)|terraform\.ipamd\/.*)$/;
 const MANAGERS = ["CNI", "Kubernetes", "LoadBalancers", "NodeCIDRs", "Terraform"];
 
@@ -55,7 +55,7 @@ export const RECLAIM_POLICY = {
 
 /**
  * @param {Setting[]} settings
- * @param {object} [object] Has the values to start with.
+ * @param {object} [object] The pool or claim that has the fields' initial values.
  * @returns {Field[]}
  */
 export function settingFields(settings, object) {
@@ -139,7 +139,8 @@ function valueAt(object, path) {
 }
 
 /**
- * The entries that a field shows. Overwriting the field keeps the others: a manager's keys, and text that a line cannot hold.
+ * Returns the entries of a map, such as labels, that a form field shows. It leaves out a manager's keys, and values that one line
+ * cannot hold, so an edit of the field keeps those entries.
  * @param {Labels} [map]
  */
 export function editable(map = {}) {

@@ -1,7 +1,7 @@
-// The ways forward if a host is to get an address that is excluded, reserved or in its grace period.
+// The remedies that a form offers if a host is to get an address that is excluded, reserved or in its grace period.
 //
-// The API has no request that both frees an address and assigns it. So the form takes the address out of its range only when
-// the user submits, assigns the address with the next request, and restores the range if that request is refused.
+// The API has no request that both frees an address and assigns it. So the form takes the address out of its range only
+// when the user submits, assigns the address with the next request, and restores the range if that request is refused.
 
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Range} from "../lib/range.js" */
@@ -49,7 +49,8 @@ export function takeOutRemedy(tenant, { code, cidr = "", held }, form, action) {
   if (held.phase === "Released") return button("Free it now…", () => reclaimBlock(tenant, held, form.refresh));
   if (isFormer) return button("Free it now…", () => freeFormer(tenant, pool, entry, form.refresh));
   const typed = () => [form.values().cidr, form.values().otherCidr].flatMap((text) => ip.parse(text ?? "") ?? []);
-  // The button stays for a moment after the user has typed another address.
+  // Check that the address is still in the form, because the button stays for a moment after the user has typed
+  // another.
   const submit = () =>
     typed().some((one) => ip.compare(one, address) === 0) &&
     form.submitAfter(typed().map((one) => takeOut(tenant, one, held.space)));
@@ -97,7 +98,8 @@ function takeOut(tenant, address, space) {
 }
 
 /**
- * Removes an address from all exclusions. An end reservation cannot have a gap, so it becomes an exclusion in the same request.
+ * Removes an address from all exclusions, and returns a function that undoes this. The reserved addresses at a pool's start or
+ * end cannot have a gap, so the same request turns them into an exclusion if they include the address.
  * @param {string} tenant
  * @param {Pool} pool
  * @param {Range} address

@@ -3,7 +3,10 @@
 import * as ip from "../lib/ip.js";
 import { CELL_LENGTH_MAX } from "./limits.js";
 
-/** @typedef {{first: ip.Prefix, last: ip.Prefix, length?: number}} Span Its ends are single addresses. `length` is its mask. */
+/**
+ * @typedef {{first: ip.Prefix, last: ip.Prefix, length?: number}} Span An address, network or range in a cell. `first` and `last`
+ *   are single addresses, and `length` is the prefix length, if the cell has a mask.
+ */
 
 /** The shortest mask that names a subnet. ipamctl takes a shorter mask for a placeholder. */
 export const MASK_LENGTH_MIN = 8;
@@ -11,7 +14,7 @@ const ITEM = /^([\da-f.:]+)(?:(?:-|–|—|to )([\da-f.:]+))?(?:(?:\/|\b (?=255\
 const MENTION = /(?<!\d)\d+(\.[\dx*]+){3,}|(?<![\w.])\.\d{1,3}(?!\d)|(?<![\da-f])[\da-f]{0,4}(:[\da-f]{0,4}){2,}/gi;
 
 /**
- * The addresses, networks and ranges of a cell; none if it has anything else.
+ * Returns the addresses, networks and ranges in a cell, or an empty list if the cell contains anything else.
  * @param {string} cell
  * @returns {Span[]}
  */
@@ -29,12 +32,12 @@ export function readSpans(cell) {
 
 /** @param {string} text */
 function readAddress(text) {
-  // Sheets pad octets with zeros so that they sort.
+  // Strip the leading zeros with which sheets pad IPv4 octets so that they sort.
   return ip.parse(text.includes(":") ? text : text.replace(/\b0+(?=\d)/g, ""));
 }
 
 /**
- * The length in `24`, `/24` or `255.255.255.0`.
+ * Reads a prefix length that is written as `24`, `/24` or `255.255.255.0`.
  * @param {string} text
  */
 export function readMask(text) {
@@ -44,7 +47,8 @@ export function readMask(text) {
 }
 
 /**
- * The network that a span names, if it is the first address of one with its length.
+ * Returns the network that a span names, such as 10.1.0.0/24. Undefined if the span has no mask, or is not a network's first
+ * address.
  * @param {Span} span
  */
 export function networkOf({ first, last, length = first.bits }) {
@@ -53,7 +57,7 @@ export function networkOf({ first, last, length = first.bits }) {
 }
 
 /**
- * The fewest blocks that cover a span without some addresses.
+ * Returns the fewest blocks that cover a span, except for the addresses in `holes`.
  * @param {Span} span
  * @param {bigint[]} holes
  * @returns {ip.Prefix[]}
@@ -66,7 +70,7 @@ export function blocksOf(span, holes, block = ip.span(span.first, span.last)) {
   return [low, high].flatMap((first) => blocksOf(span, inside, ip.resize({ ...block, first }, block.length + 1)));
 }
 
-/** @param {string} cell A prefix length asks for any free subnet. */
+/** @param {string} cell A cell that has only a prefix length, such as `/24`, asks for any free subnet of that size. */
 export function isSize(cell) {
   return /^\/\d+$/.test(cell);
 }
@@ -82,7 +86,7 @@ export function isRange({ first, last }) {
 }
 
 /**
- * FIRST-LAST, a CIDR or the only address.
+ * Formats a span as FIRST-LAST, as a CIDR or as a single address.
  * @param {Span} span
  */
 export function spanText(span) {

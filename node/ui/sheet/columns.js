@@ -1,5 +1,6 @@
-// Proposes a meaning for each column. It is the one that `ipamctl import` gives a known heading whose cells fit it. If ipamctl
-// would have to guess from the cells, the console proposes nothing, and the user chooses.
+// Proposes a meaning for each column. If the heading is known and the cells fit it, the proposal is the meaning that
+// `ipamctl import` gives the column. If ipamctl would have to guess from the cells, the console proposes nothing, and
+// the user chooses.
 
 /** @import {Column, Grid, Sheet} from "./types.js" */
 
@@ -7,7 +8,9 @@ import { parseMac } from "../lib/host.js";
 import { isAddresses, isSize, readMask } from "./addresses.js";
 import { hasValue, labelKey, meaningOf, plain } from "./words.js";
 
-/** @type {Record<string, string>} Besides these, a meaning can be `label:KEY`. */
+/**
+ * @type {Record<string, string>} The meanings that a column can have, with their titles. A meaning can also be any `label:KEY`.
+ */
 export const MEANINGS = {
   cidr: "Address",
   network: "Subnet (CIDR)",
@@ -33,9 +36,9 @@ export const MEANINGS = {
   holds: "Holds subnets or hosts",
   unused: "Do not import",
 };
-/** The headings are among this many rows at the top. */
+/** The number of rows at the top of a sheet that are searched for the headings. */
 export const HEADER_ROWS_MAX = 20;
-/** What a row can be about. */
+/** The meanings of the columns that can hold the address or network that a row describes. */
 export const SUBJECTS = ["cidr", "network", "first"];
 export const ADDRESS_MEANINGS = [...SUBJECTS, "last", "gateway", "dhcp-range", "dhcp-first", "dhcp-last"];
 /** The settings of a pool for which ipamctl reads no column. */
@@ -45,7 +48,7 @@ const NUMBERS_HEADING = /mas[kq]|length|cidr|host|o[ck]tet|dhcp|pool|scope|dynam
 
 /**
  * @param {Grid[]} grids
- * @param {string} space That of the pool on whose page the import began.
+ * @param {string} space The VRF of the pool on whose page the import began.
  * @returns {Sheet[]}
  */
 export function proposeSheets(grids, space) {
@@ -58,7 +61,7 @@ export function proposeSheets(grids, space) {
 }
 
 /**
- * The table of an export that a row of headings begins, if it begins one.
+ * Returns "pool" or "claim" if `cells` are the headings of that table in an ipamd export, and otherwise undefined.
  * @param {string[]} cells
  */
 export function exportedTable(cells) {
@@ -76,7 +79,7 @@ export function has({ columns }, ...meanings) {
 }
 
 /**
- * Whether a sheet is an export of version 0.6.0. Those are ordinary sheets, with columns that only the console reads.
+ * Whether a sheet is an export of version 0.6.0. Such an export is an ordinary sheet, with columns that only the console reads.
  * @param {Sheet} sheet
  */
 export function isOldExport({ columns }) {
@@ -120,7 +123,8 @@ export function proposeColumns({ rows, isTyped }, header) {
   const device = columns.find(({ meaning, values }) => meaning === "label:device" && !mostly(values, isCount));
   if (device && !isNamed()) device.meaning = "name";
   return columns.map(({ index, heading, values, meaning, extra }) => {
-    // Without a known heading for the names, ipamctl looks for them in the other columns of text.
+    // If no known heading has the names, ipamctl looks for them in the other text columns. So let the user choose the
+    // meaning of such a column.
     const mayHaveNames = extra !== undefined && !isNamed() && !mostly(values, isAddresses) && values.some(hasLetters);
     const isCounter = values.length === below.length && values.every(isCount) && new Set(values).size > 2;
     return { index, title: heading || `Column ${index + 1}`, meaning: mayHaveNames ? "" : meaning, extra, isCounter };
@@ -128,7 +132,8 @@ export function proposeColumns({ rows, isTyped }, header) {
 }
 
 /**
- * The meaning of a heading, unless the cells below it contradict it. An unknown heading has an `extra`, which may be empty.
+ * Returns the meaning of a heading, or "" if the user must choose, as when the cells below it contradict it. For a column that
+ * ipamctl does not import, `extra` is the meaning that the console can offer for it, or "".
  * @param {string} heading
  * @param {string[]} values
  * @returns {{meaning: string, extra?: string}}

@@ -1,7 +1,7 @@
 // Reads the networks, hosts and ranges of a plain table. Every row gives an entry, or a reason why it gives none.
 //
-// A row is read only if `ipamctl import` reads it the same way. Any other row is unclear, and stops the import. In particular,
-// that is every row with an address in a cell that the console would not use.
+// A row is read only if `ipamctl import` reads it the same way. Any other row is unclear, and stops the import. That
+// includes every row with an address in a cell that the console would not use.
 
 /** @import {Span} from "./addresses.js" */
 /** @import {Column, Entry, Grid, Origin, Row, Setting, Sheet} from "./types.js" */
@@ -15,18 +15,22 @@ import { hasValue, isFreeText, meaningOf, nameFrom, plain, saysFree } from "./wo
 
 /** @typedef {Column & {text: string}} Cell */
 /** @typedef {{state: "skipped" | "unclear", detail: string}} Reason */
-/** @typedef {{spans: Span[], blocks: ip.Prefix[]}} Addresses What a row has under Address, and under Subnet. */
+/**
+ * @typedef {{spans: Span[], blocks: ip.Prefix[]}} Addresses A row's values under Address (`spans`) and under Subnet (`blocks`).
+ */
 
 /** @type {Setting[]} */
 const SETTINGS = ["gateway", "vlan", "vlan-domain", "vlan-ranges", "nameservers", "dhcp-range"];
-/** Words such as "DHCP" and "Total: 45" are no attempt at an address. */
+/** Matches text that looks like an attempt to write an address. Text such as "DHCP" or "Total: 45" does not match. */
 const ATTEMPT = /\d[.,]\d|:.*:|\/\d|^[^\p{L}]*\p{N}[^\p{L}]*$|\dE\+|^\d+[- ]\p{L}{3,}$|^\p{L}{3,}-\d+$/u;
-/** These labels say where a network is, and not that its address is in use. */
+/** Matches the meanings of the columns that say where a network is. A value there does not show that an address is in use. */
 const LOCATION = /^(vlan|site|label:(location|building|floor))$/;
-/** Under such a heading, ipamctl stops at any two numbers that could be the ends of a range. */
+/**
+ * Matches a heading that suggests a range. Under it, ipamctl stops the import at any two numbers that could be a range's ends.
+ */
 const RANGE_HEADING = /^(?!vlan).*(range|bereich|plage|rango|pool|scope|dhcp|dynamic|reserv|exclu)/i;
 const RANGE_END = /\b(start|begin|first|from|min|von|anfang|erste|end|stop|last|to|max|bis|ende|letzte)\b/i;
-/** ipamctl shortens a longer name. */
+/** The longest name that the console imports. A longer name makes its row unclear, because ipamctl would shorten it. */
 const NAME_LENGTH_MAX = 200;
 
 /** @type {(detail: string) => Reason} */
@@ -36,7 +40,7 @@ const unclear = (detail) => ({ state: "unclear", detail });
 
 /**
  * @param {Sheet} sheet
- * @param {boolean} [addsColumns] Whether the columns that ipamctl leaves out count.
+ * @param {boolean} [addsColumns] Whether to also import the columns that ipamctl leaves out.
  * @returns {(Entry | Row)[]}
  */
 export function readEntries(sheet, addsColumns) {
@@ -64,7 +68,7 @@ export function readEntries(sheet, addsColumns) {
 }
 
 /**
- * A subnet that has no row of its own.
+ * Returns the entry for a subnet that has no row of its own, but that the row of `source` implies.
  * @param {Entry} source
  * @param {ip.Prefix} block
  * @param {string} note
@@ -82,7 +86,8 @@ function findDamage(cells, separator) {
     if (text.length > limit) return unclear(`${title} has more than ${limit} characters.`);
     if (/^#[A-Z/0]+[!?]$|^Err:/.test(text) || (text === "#N/A" && ADDRESS_MEANINGS.includes(meaning)))
       return unclear(`${title} has the error ${text}`);
-    // A stray quote, as in "19 inch, takes in the rows up to the next one.
+    // Detect rows that ended up inside a cell: an unclosed quote, as in `"19 inch`, swallows the rows up to the next
+    // quote.
     const lines = separator && !isAddresses(text) ? text.split("\n").slice(1) : [];
     const enclosed = lines.flatMap((line) => line.split(separator ?? "")).find(isAddresses);
     if (enclosed) return unclear(`A quoted cell contains the row of ${enclosed}. Check the quotes.`);
@@ -148,11 +153,12 @@ function readAddresses(sheet, cells) {
   const pair = all.find((text) =>
     [...text.matchAll(/\.(\d+) *\/ *(\d+)/g)].some(([, one, next]) => Number(one) + 1 === Number(next)),
   );
-  // Beside other masks or subnets of that length, it is a length for ipamctl too.
+  // A text such as 10.0.0.23/24 may also mean .23 and .24. Like ipamctl, read 24 as a length if another host of that
+  // subnet has it.
   if (pair && !isUsualLength(sheet, pair)) return unclear(`"${pair}" may be an address with its length, or two addresses.`);
 
   const [own = [], stated = []] = written.map((some) => some.flatMap(readSpans));
-  // In a dual-stack row, the mask is that of IPv4.
+  // In a dual-stack row, the mask column applies only to the IPv4 address.
   const isDual = new Set([...own, ...stated].map(({ first }) => first.bits)).size > 1;
   const maskOf = (/** @type {ip.Prefix} */ { bits }) => (isDual && bits === 128 ? undefined : length);
   const misfit = [...own, ...stated].some((it) => {
@@ -168,7 +174,7 @@ function readAddresses(sheet, cells) {
 }
 
 /**
- * Whether another host of the sheet has the prefix length of `10.0.0.23/24`, and is in the same subnet.
+ * Whether another host of the sheet is in the same subnet as `text`, such as `10.0.0.23/24`, and has the same prefix length.
  * @type {(sheet: Sheet, text: string) => boolean}
  */
 function isUsualLength({ grid }, text) {
@@ -193,11 +199,12 @@ function findUnusedAddress(sheet, cells, { spans, blocks }) {
     if (isChosen || meaning === "mask" || ADDRESS_MEANINGS.includes(meaning)) continue;
     if (/^dns|^nameserver/.test(plain(title)) && meaning === "unused" && isAddresses(text)) continue;
     if (meaningOf(title) === "broadcast" && text === broadcast) continue;
-    // Generated names repeat the row's own address. Outside an export, ipamctl may read a column of such names as networks.
+    // Ignore the row's own address inside a generated name, such as `web-10.0.0.5`. Ignore it in a name such as
+    // `net-10.0.0.0-24` only in an export, because elsewhere ipamctl may read a column of such names as networks.
     const isOwn = (/** @type {string} */ it) =>
       text.endsWith(`-${it}`) || (isOldExport(sheet) && new RegExp(`^(net|import)-${it}-\\d+$`).test(text));
     const mention = mentionsIn(text).find((it) => !(firsts.some((first) => ip.address(first) === it) && isOwn(it)));
-    // A spreadsheet drops the points of an address that it takes for a number.
+    // Also detect an address that a spreadsheet took for a number, and whose dots it therefore dropped.
     const isDamaged = meaning === "unused" && start && new RegExp(`^${start.join("\\D?")}[\\d.,' ]{2,}$`).test(text);
     if (mention || isDamaged) return unclear(`${title} has ${mention ?? text}, which may be an address in use.`);
     if (RANGE_HEADING.test(title) ? /\d\D+\d/.test(text) : /dhcp/i.test(text) && /\d ?[-–] ?\.?\d/.test(text))
@@ -210,7 +217,7 @@ function findUnusedAddress(sheet, cells, { spans, blocks }) {
 }
 
 /**
- * The word with which a row calls its addresses free.
+ * Returns the word, such as "free", with which a row says that its addresses are unused, if there is one.
  * @type {(cells: Cell[], isNetwork: boolean) => string | undefined}
  */
 function findFreeWord(cells, isNetwork) {
@@ -221,7 +228,8 @@ function findFreeWord(cells, isNetwork) {
 }
 
 /**
- * People list unused addresses too, so a host needs a sign of a holder.
+ * Returns why a host's row is skipped or unclear, or undefined if it is imported. People list unused addresses too, so the row
+ * must show some sign of a holder.
  * @type {(sheet: Sheet, cells: Cell[]) => Reason | undefined}
  */
 function findReasonToSkip(sheet, cells) {
@@ -317,7 +325,8 @@ function readDetails(sheet, origin, filled) {
 }
 
 /**
- * Of two cells with one meaning, the second also becomes a label with its heading as the key.
+ * Keeps extra cells as labels: if a row has two different cells with the same meaning, the second becomes a label with its
+ * heading as the key.
  * @type {(entry: Entry, cells: Cell[], meanings: string[]) => void}
  */
 function keepRepeats({ labels }, cells, meanings) {
@@ -331,7 +340,7 @@ function keepRepeats({ labels }, cells, meanings) {
 }
 
 /**
- * The cells that can name the row, the best first. A DNS name that the user has chosen counts only if there is no other.
+ * Returns the cells that can give the row its name, the best first. A column that the user has marked as the DNS name comes last.
  * @param {Cell[]} cells
  */
 function nameCells(cells) {

@@ -29,9 +29,9 @@ export const FIELDS = {
     graceSeconds:number reclaimPolicy labels:json annotations:json phase generation:number reclaimAt`,
   ),
 };
-/** The columns that only inform the reader. */
+/** The columns of an export that only inform the reader. An import ignores them. */
 export const UNREAD = { pool: ["used", "free", "full", "fullness"], claim: ["site", "space", "vlan"] };
-/** @type {Record<string, string>} The headings that are not just the words of their field. */
+/** @type {Record<string, string>} The headings, by field, that `headingOf` cannot derive from the field's name. */
 const HEADINGS = { cidr: "CIDR", cidrs: "CIDRs", "label:dns-name": "DNS name", "label:mac": "MAC address" };
 
 /** @param {string} field */
@@ -60,7 +60,8 @@ export function fieldOf(heading, table) {
  */
 export function poolValues(pool, parent) {
   const { allocatedCIDRs, cidrs, space, formerAddresses } = pool.status;
-  // A site keeps a rule such as `first`, which its later subnets inherit.
+  // Export a subnet's gateway as an address. A site keeps its rule, such as `first`, because later subnets inherit the
+  // rule.
   const isResolved = !isSite(pool) && cidrs.length === 1 && cidrs[0]?.gatewayRule && !cidrs[0].flat;
   const { vlan, ...others } = pool.labels ?? {};
   return {
@@ -84,7 +85,8 @@ export function poolValues(pool, parent) {
  */
 export function claimValues(claim, pool) {
   const { allocatedCIDR, phase, generation, reclaimAt } = claim.status;
-  // With its phase and generation, a claim is restored even if the pool would refuse it as a new one.
+  // Export the phase and generation if the pool would refuse the claim as a new one. With them, an import restores it
+  // anyway.
   const needsStatus = phase === "Released" || (pool && mayBeRefused(claim, pool));
   return {
     ...claim,
@@ -98,7 +100,7 @@ export function claimValues(claim, pool) {
 }
 
 /**
- * A list of words has semicolons between them, and any other structure is JSON.
+ * Formats a value as a cell's text. A list of simple words is joined with semicolons, and any other structure becomes JSON.
  * @param {unknown} value
  */
 export function writeCell(value) {
@@ -109,7 +111,7 @@ export function writeCell(value) {
 }
 
 /**
- * The value of a cell that is not empty. Throws a `SyntaxError` if the text is not of the type. The node checks the value.
+ * Parses a cell that is not empty. Throws a `SyntaxError` if the text is not of the given type. The node validates the value.
  * @type {(text: string, type?: CellType) => unknown}
  */
 export function readCell(text, type) {
@@ -127,7 +129,8 @@ export function readCell(text, type) {
  */
 function mayBeRefused({ purpose, router, status }, pool) {
   if (pool.drain || pool.status.outOfPolicy) return true;
-  // `outOfPolicy` counts neither a router at a former gateway nor a reservation.
+  // Check routers and reservations here, because `outOfPolicy` counts neither a router at a former gateway nor a
+  // reservation.
   if (!router && purpose !== "Reservation") return false;
   const { bits, first, last } = between(ip.prefix(status.allocatedCIDR));
   const overlaps = (/** @type {Range} */ range) => range.bits === bits && range.first <= last && first <= range.last;
@@ -141,7 +144,8 @@ function refText(pool) {
 }
 
 /**
- * Gives each label a column of its own, if its key and value would be read back unchanged. The others share the field `labels`.
+ * Gives each label a column of its own, if an import would read its key and value back unchanged. All other labels share the
+ * field `labels`.
  * @param {Labels} [labels]
  */
 function labelValues(labels = {}) {

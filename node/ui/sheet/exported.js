@@ -1,4 +1,5 @@
-// Plans the import of the console's own exports. Each row states its request, and its name identifies the pool or claim.
+// Plans the import of the console's own exports. Each row has the fields of its request, and the row's name identifies
+// the pool or claim.
 
 /** @import {Pool} from "../types.js" */
 /** @import {Grid, Network, Options, Origin, Plan, Row} from "./types.js" */
@@ -37,7 +38,7 @@ export function findUnknownColumn(grid) {
 }
 
 /**
- * Throws `TooLarge`.
+ * Plans the import of grids in the export format. Throws `TooLarge` if they add too many pools.
  * @param {Grid[]} grids
  * @param {Options} options
  * @returns {Plan}
@@ -100,7 +101,8 @@ function readRow(origin, { kind, headings }, texts) {
     ["label:mac", parseMac],
   ])) {
     const text = kind === "claim" && row.cells[field];
-    // The exports of 0.6.0 repeat these two labels, even invalid ones, under `labels`.
+    // Do not validate a DNS name or MAC address that is repeated under `labels`: exports of 0.6.0 repeat even invalid
+    // values there.
     const isRepeat = text && text === row.cells.labels?.[field.slice("label:".length)];
     const { value, problem } = text && !isRepeat ? parse(text) : {};
     if (problem) settle(row, "unclear", `"${text}" is not valid: ${problem}.`);
@@ -122,7 +124,7 @@ function planPools(rows, { networks, byName }, options) {
   const widest = (/** @type {Row} */ row) => Math.min(...blocksOf(row).map((block) => block?.length ?? 0));
   /** @type {[ExportedRow, Pool][]} */
   const existing = [];
-  // Parents come before their children.
+  // Sort the rows so that parents come before their children.
   for (const row of rows.toSorted(
     (one, other) => widest(one) - widest(other) || Number(!other.body.parent) - Number(!one.body.parent),
   )) {
@@ -166,9 +168,10 @@ function planPools(rows, { networks, byName }, options) {
   }
   for (const [row, pool] of existing) {
     const { cells } = row;
-    // An added row may leave the VRF to its site.
+    // Do not compare an empty VRF cell, because a row that the user added may leave the VRF to its site.
     if (!cells.space) delete cells.space;
-    // A renamed pool keeps its old name as an alias.
+    // Resolve aliases before comparing, because the row may have the old name of a pool or parent that was renamed
+    // since.
     const parent = "parent" in cells && { parent: byName.get(cells.parent)?.name ?? cells.parent };
     const name = byName.get(cells.name)?.pool?.status.aliases?.some((it) => it.name === cells.name) ? pool.name : cells.name;
     comparePool(row, pool, { ...cells, ...parent, name });
@@ -183,8 +186,8 @@ function planPools(rows, { networks, byName }, options) {
 }
 
 /**
- * Removes the size limits that follow from a pool's blocks, as `ipamctl import` does. The exports of 0.6.0 state them, but a
- * stored limit would not follow a later resize.
+ * Removes the size limits that follow from a pool's blocks, as `ipamctl import` does. Exports of version 0.6.0 state these
+ * limits, but a stored limit would not follow a later resize.
  * @type {(row: ExportedRow, widest: number, bits: number) => void}
  */
 function dropImpliedSizes({ body, cells }, widest, bits) {
@@ -201,7 +204,7 @@ function planClaim(row, { networks, byName }) {
   if (!block) return void settle(row, "unclear", `"${body.cidr ?? ""}" is not an address, or a CIDR without host bits.`);
   if (!body.pool) return void settle(row, "unclear", "It needs the name of its subnet under Pool.");
   const named = byName.get(body.pool);
-  // An edited address may lie in another subnet.
+  // Look up the subnet by address, because an edited address may lie in another subnet than the row names.
   const inside = named && (networks.around(named.space, block) ?? named);
   const cidr = ip.cidr(block);
   const exported = phase && generation ? { phase, endsAt: phase === "Released" ? reclaimAt : undefined } : undefined;
@@ -218,7 +221,7 @@ function planClaim(row, { networks, byName }) {
 }
 
 /**
- * An address, or a CIDR without host bits.
+ * Parses an address or a CIDR. Returns undefined if the text is neither, or if the CIDR has host bits set.
  * @param {unknown} text
  */
 function exactBlock(text) {

@@ -9,14 +9,17 @@ import { CELL_LENGTH_MAX, COLUMNS_MAX, FILE_BYTES_MAX, ROWS_MAX } from "./limits
 import { readWorkbook } from "./xlsx.js";
 import { UnreadableFile } from "./zip.js";
 
-/** Spaces cannot leave a field empty, so a number after the CIDR is the VLAN. */
+/**
+ * Matches a typed line, such as `office 10.1.0.0/24 10 note`. Spaces cannot mark an empty field, so a number after the CIDR is
+ * always the VLAN.
+ */
 const TYPED_LINE =
   /^(?<name>.*?)(?<block>(?<=^|[ ,;])[\da-f.:]+\/\d+|\/\d+)(?: *[ ,;] *(?:(?:vlan[ =]*)?(?<vlan>\d+|next|same-as:[^ ,;]+)(?:[ ,;]+|$)|[,;] *)?(?<note>.*))?$/i;
 
 /**
- * Throws `UnreadableFile`.
+ * Reads an .xlsx or CSV file, and returns a grid for each sheet. Throws `UnreadableFile`.
  * @param {File} file
- * @param {string} [separator] Of a text file, in place of a guess.
+ * @param {string} [separator] The separator of a text file. By default it is guessed.
  * @returns {Promise<Grid[]>}
  */
 export async function readFile(file, separator) {
@@ -34,10 +37,11 @@ export async function readFile(file, separator) {
 }
 
 /**
- * A text with too many rows is cut, but still has too many.
+ * Reads CSV text, pasted cells or typed lines as a grid. It stops at twice `ROWS_MAX` rows, so a text that is cut off is still
+ * refused as too large.
  * @param {string} name Empty for pasted text, which may also be typed lines.
  * @param {string} content
- * @param {string} [chosen] The separator, in place of a guess.
+ * @param {string} [chosen] The separator. By default it is guessed.
  * @returns {Grid}
  */
 export function readText(name, content, chosen) {

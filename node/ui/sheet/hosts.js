@@ -1,4 +1,5 @@
-// The requests that create the hosts and ranges of a sheet. They are those of `ipamctl import`, plus the user's choices.
+// The requests that create the hosts and ranges of a sheet. They are the requests that `ipamctl import` would send,
+// plus the user's choices.
 
 /** @import {Span} from "./addresses.js" */
 /** @import {Networks} from "./networks.js" */
@@ -17,13 +18,13 @@ import { nameFrom, ownerFrom, saysDhcp } from "./words.js";
 
 /** @typedef {{entry: Entry, span: Span, row: Row, network: Network}} Placed */
 
-/** As many as fit into a label. */
+/** Maximum number of MAC addresses that a host keeps, which is as many as fit into a label's value. */
 const MACS_MAX = 13;
 
 /**
  * @param {Entry[]} entries
  * @param {Networks} networks
- * @param {Row[]} poolRows They may add DHCP ranges to existing subnets.
+ * @param {Row[]} poolRows The rows planned so far, which may add DHCP ranges to existing subnets.
  * @param {Options} options
  * @returns {Row[]}
  */
@@ -62,7 +63,8 @@ export function planHosts(entries, networks, poolRows, options) {
 }
 
 /**
- * Appends the address to a name that another address has, as "Add a host" does. If that is taken too, it adds the VRF.
+ * Appends a row's address to its name, which another address already has, as "Add a host" does. If the name already ends with the
+ * address, inserts the VRF.
  * @param {Row} row
  */
 export function qualifyName({ body, inside }) {
@@ -101,7 +103,7 @@ function describeHost({ origin, span, name: written, owner, description, dnsName
 }
 
 /**
- * Checks what a row says about its subnet.
+ * Puts a host's row into `network`. Makes the row unclear if what it says about its subnet, such as the gateway, does not fit.
  * @type {(network: Network, entry: Entry, row: Row) => void}
  */
 function putInto(network, entry, row) {
@@ -139,7 +141,8 @@ function takeNextFree(entry, row, network) {
 }
 
 /**
- * Returns the further rows of ranges that need several claims. `added` has the DHCP ranges that the subnet's own row adds.
+ * Plans the hosts and ranges of one subnet. Returns the extra rows for ranges that need several claims. `added` has the DHCP
+ * ranges that the subnet's own row adds.
  * @type {(network: Network, all: Placed[], added: string[], options: Options) => Row[]}
  */
 function planSubnet(network, all, added, options) {
@@ -167,7 +170,8 @@ function planSubnet(network, all, added, options) {
   for (const [address, [holder, ...repeats]] of Map.groupBy(singles, ({ span }) => span.first.first)) {
     if (!holder) continue;
     const { entry, row, span } = holder;
-    // ipamctl merges the rows of several sheets.
+    // A repeated address is refused within one sheet. Across sheets it is unclear, because ipamctl would merge the
+    // rows.
     for (const { row: repeat } of repeats)
       settle(
         repeat,
@@ -227,14 +231,15 @@ function overlap({ first, last }, range) {
 }
 
 /**
- * Makes the names differ, even those that a suffix has made equal, and notes repeated MAC addresses.
+ * Makes the names of new claims unique, even names that became equal through a suffix, and adds a note to each row that repeats a
+ * MAC address.
  * @param {Row[]} rows
  */
 function markRepeats(rows) {
   const claims = rows.filter(({ state, body }) => state === "new" && body.name);
   const taken = new Set(claims.map(({ body }) => body.name));
   for (const namesakes of Map.groupBy(claims, ({ body }) => body.name).values()) {
-    // A host without an address has nothing to append to its name.
+    // Let a host without an address keep the plain name, because it has no address to append.
     const first = namesakes.find(({ body }) => !body.cidr) ?? namesakes[0];
     for (const row of namesakes.filter((it) => it !== first)) {
       while (row.body.cidr && taken.has(row.body.name)) qualifyName(row);

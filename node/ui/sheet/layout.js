@@ -12,12 +12,13 @@ import { COLUMNS_MAX } from "./limits.js";
 import { meaningOf, plain } from "./words.js";
 
 const REPEATABLE = ["cidr", "network", "gateway", "name", "label:dns-name", "nameservers", "description", "unused", ""];
-/** Beside a column `cidr`, these headings make a table one of ipamd's own claims. */
+/** Matches the headings that, together with a column `cidr`, mark a table as a list of ipamd's own claims. */
 const CLAIM_HEADING =
   /^(pool|purpose|claim|labels|annotations|phase|generation|reason|child|family|revision|tenant|isrouter|indhcprange|class.+|.+(seconds|policy|at))$/;
 
 /**
- * Why a sheet cannot be read with its current choices. `needsCommand`: `ipamctl import` has rules for it.
+ * Returns why a sheet cannot be read with its current choices, if it cannot. `needsCommand` is true if the layout needs
+ * `ipamctl import`.
  * @param {Sheet} sheet
  * @param {Sheet[]} [all] The sheets that are imported together.
  * @returns {{text: string, needsCommand?: boolean} | undefined}
@@ -89,7 +90,7 @@ function findOtherTable(sheet) {
 }
 
 /**
- * Among subnets, an address may be a subnet that lacks its length or has a typing error.
+ * Finds an address in a column of subnets that may itself be a subnet, with its length missing or mistyped.
  * @param {Sheet} sheet
  */
 function findMixedColumn(sheet) {

@@ -3,18 +3,18 @@
 import { count } from "../lib/format.js";
 
 export const FILE_BYTES_MAX = 4 << 20;
-/** Of a workbook's XML, whose DOM takes many times as much memory. */
+/** Maximum unpacked size of a workbook's XML, whose DOM takes many times as much memory. */
 export const UNPACKED_BYTES_MAX = 16 << 20;
 export const SHEETS_MAX = 100;
 export const COLUMNS_MAX = 100;
-/** Of all sheets together. */
+/** Maximum number of rows in all sheets together. */
 export const ROWS_MAX = 10_000;
-/** New sites and subnets. Each takes a request of its own. */
+/** Maximum number of new sites and subnets in one import, because each needs its own request. */
 export const POOLS_MAX = 500;
-/** The characters of an imported cell. No field takes more. */
+/** Maximum number of characters in an imported cell. No name, label or note can be longer. */
 export const CELL_LENGTH_MAX = 1024;
 
-/** An import exceeds one of these limits. */
+/** The error for an import that exceeds one of the console's limits. */
 export class TooLarge extends Error {
   /** @param {number} limit @param {string} what */
   constructor(limit, what) {

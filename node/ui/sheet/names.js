@@ -1,4 +1,4 @@
-// The names of new pools and claims, which are those that `ipamctl import` chooses. A name that several rows have gets the
+// Chooses the same names for new pools and claims as `ipamctl import` does. A name that several rows have gets the
 // address appended, and a row without a name is named after its address.
 
 /** @import {Entry} from "./types.js" */
@@ -8,7 +8,8 @@ import { spanText } from "./addresses.js";
 import { nameFrom } from "./words.js";
 
 /**
- * Sets the `suffix` of each entry. Of several sheets with one name, the first keeps it.
+ * Sets each entry's `suffix`, which says what to append to a name that several entries have. If several sheets each use a name
+ * once, the first sheet's entry keeps the plain name.
  * @param {Entry[]} entries
  * @param {string} firstSpace The VRF that is never appended to a name.
  */

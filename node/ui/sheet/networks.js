@@ -1,4 +1,4 @@
-// The tenant's pools and the new ones of an import, by address.
+// An index by address of the tenant's existing pools and the pools that an import adds.
 
 /** @import {Pool} from "../types.js" */
 /** @import {Network} from "./types.js" */
@@ -12,7 +12,7 @@ export class Networks {
   all = [];
   /** @type {Map<string, Network>} */
   #byBlock = new Map();
-  /** @type {number[]} Longest first. */
+  /** @type {number[]} The prefix lengths of the indexed networks, longest first. */
   #lengths = [];
 
   /** @param {Pool[]} pools */
@@ -30,7 +30,7 @@ export class Networks {
     }
   }
 
-  /** @param {Network} network It hides a parent with the same CIDR. */
+  /** @param {Network} network If its parent has the same CIDR, `around` returns this network from then on. */
   add(network) {
     const { space, block } = network;
     this.all.push(network);
@@ -61,7 +61,7 @@ export function lineageOf(network) {
 }
 
 /**
- * Whether a network or one of its ancestors is the site that a row names, or has it as a label.
+ * Whether a network or one of its ancestors is the site that a row names, or has that site as its label `site`.
  * @param {Network | undefined} network
  * @param {string} site
  */
@@ -73,7 +73,7 @@ export function isAtSite(network, site) {
 }
 
 /**
- * The prefix that the hosts of a network configure. It is wider if the pool is a part of a link.
+ * The on-link prefix that the hosts of a network configure. It is wider than the network if the pool is only a part of a link.
  * @param {Network} network
  */
 export function linkOf({ pool, block }) {

@@ -1,4 +1,4 @@
-// What happens to a row of the preview.
+// Sets and reads the state of a row in an import's preview, such as `new` or `refused`.
 
 /** @import {Origin, Row} from "./types.js" */
 

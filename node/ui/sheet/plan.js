@@ -1,6 +1,7 @@
 // Arranges the entries of all sheets as one tree of sites, subnets and hosts, whatever the order of the rows.
 //
-// Without choices, the result is that of `ipamctl import`. tests/console/test_agreement.py compares the two.
+// Unless the user makes a choice in the preview, the result is the same as that of `ipamctl import`.
+// tests/console/test_agreement.py compares the two.
 
 /** @import {Entry, Network, Options, Plan, Row, Sheet} from "./types.js" */
 
@@ -23,7 +24,7 @@ import { nameFrom } from "./words.js";
 const SPECIAL = ["0.0.0.0/8", "127.0.0.0/8", "224.0.0.0/3", "::/127", "fe00::/7"].map(ip.prefix);
 
 /**
- * The rows of the preview in the order of the sheets. Throws `TooLarge`.
+ * Plans an import, and returns the rows of its preview in the order of the sheets. Throws `TooLarge`.
  * @param {Sheet[]} sheets
  * @param {Options} options
  * @returns {Promise<Plan>}
@@ -66,7 +67,8 @@ export async function planImport(sheets, options) {
   );
   for (const [network, entry] of added) {
     const [{ space, block }, { subnet }] = [network, entry];
-    // A later network may lie between an earlier one and its parent.
+    // Find the parents only now, because a network that was added later may lie between an earlier network and its
+    // parent.
     network.parent ??= block.length > 0 ? networks.around(space, ip.resize(block, block.length - 1)) : undefined;
     if (network.parent && !network.parent.pool) network.parent.isSite = added.get(network.parent)?.holds !== "hosts";
     if (subnet && networks.around(space, subnet)?.block.length !== subnet.length)
@@ -95,7 +97,8 @@ export async function planImport(sheets, options) {
 }
 
 /**
- * Returns the entries whose meaning does not depend on the tenant's pools or the other sheets.
+ * Makes an entry unclear if it has a special address, such as loopback, or if its meaning depends on the tenant's pools or on
+ * other sheets. Returns the remaining entries.
  * @type {(tree: Tree, entries: Entry[], sheetCount: number) => Entry[]}
  */
 function leaveOutDoubtful(tree, entries, sheetCount) {
@@ -119,7 +122,8 @@ function leaveOutDoubtful(tree, entries, sheetCount) {
 }
 
 /**
- * Adds the subnets that the hosts' masks name. Inside a subnet, another mask is an error of the host's row.
+ * Adds the subnets that the hosts' masks imply. A mask adds nothing inside an existing subnet, where a different mask is an error
+ * in the host's row.
  * @type {(tree: Tree, hosts: Entry[]) => void}
  */
 function addSubnetsOfMasks(tree, hosts) {
@@ -130,7 +134,7 @@ function addSubnetsOfMasks(tree, hosts) {
     if (!span || !subnet || subnet.length < MASK_LENGTH_MIN || tried.has(key)) continue;
     tried.add(key);
     const around = tree.networks.around(space, span.first);
-    // The hosts that a site has itself may have another mask.
+    // Do not divide a site that has a gateway or hosts of its own, because its own hosts may have a different mask.
     const isDivisible = !around || (around.isSite && !around.gateway && !around.pool?.status.claims.allocated);
     if (isDivisible && !holdsNetworks(tree, space, subnet))
       addBlocks(tree, [impliedSubnet(host, subnet, "It is the subnet of the row's host.")]);
@@ -167,7 +171,7 @@ function addBlocks(tree, entries) {
     const earlier = around && added.get(around);
     const isSame = around?.block.length === block.length;
     if (entry.isImplied && around && (isSame || ip.compare(linkOf(around), block) === 0)) continue;
-    // A small site may consist of one subnet.
+    // A subnet may have the same CIDR as its site, because a small site may consist of one subnet.
     const fillsSite = isSame && earlier?.holds === "subnets" && entry.holds !== "subnets";
     if (around && isSame && !fillsSite) {
       const { parent } = around;
@@ -190,7 +194,8 @@ function addBlocks(tree, entries) {
 }
 
 /**
- * Gives each typed size a free block of its site: the only one among the lines, or else the one whose page is open.
+ * Finds a free block for each typed line that has only a size, such as `voice /24`. The block comes from the only site among the
+ * lines, or else from the pool whose page is open.
  * @type {(tree: Tree, entries: Entry[], options: Options) => Promise<void>}
  */
 async function addSizes(tree, entries, options) {

@@ -1,4 +1,5 @@
-// The requests that create the sites and subnets of a sheet. They are those of `ipamctl import`, plus the user's choices.
+// The requests that create the sites and subnets of a sheet. They are the requests that `ipamctl import` would send,
+// plus the user's choices.
 
 /** @import {Span} from "./addresses.js" */
 /** @import {Entry, Network, Options, Row} from "./types.js" */
@@ -18,14 +19,14 @@ const NOTHING = /^(none|no|off|nein|false)$/i;
 
 /**
  * @param {Map<Network, Entry>} added
- * @param {Map<Network | undefined, Entry[]>} hosts By their network.
+ * @param {Map<Network | undefined, Entry[]>} hosts The hosts' entries, by the network that contains them.
  * @param {Options} options
  * @returns {Row[]}
  */
 export function planPools(added, hosts, options) {
   const taken = new Set(options.pools.flatMap(({ name, status }) => [name, ...(status.aliases ?? []).map((it) => it.name)]));
   const spaces = ["default", ...new Set([...added.keys()].map(({ space }) => space).sort())];
-  // Parents come before their children, and the first VRF keeps the plain names.
+  // Sort by VRF and address, so that parents come before their children, and the first VRF keeps the plain names.
   const sorted = [...added].sort(
     ([one], [other]) => spaces.indexOf(one.space) - spaces.indexOf(other.space) || ip.compare(one.block, other.block),
   );
@@ -78,7 +79,7 @@ export function gatewayConflict({ name, gateway: own }, gateway) {
 }
 
 /**
- * Whether one of a pool's ranges contains an address or range.
+ * Whether any of `ranges`, a pool's DHCP ranges, contains the address or range in `text`.
  * @type {(ranges: string[] | undefined, text: string) => boolean}
  */
 export function isLeased(ranges, text) {
@@ -87,7 +88,8 @@ export function isLeased(ranges, text) {
 }
 
 /**
- * The addresses that a row gives a pool. A dual-stack row has the gateways and ranges of both families.
+ * Reads the gateway, name servers and DHCP ranges that a row gives a pool. A dual-stack row lists the gateways and ranges of both
+ * families, and only the pool's family is returned.
  * @param {Entry} entry
  * @param {Network} network
  * @returns {{gateway?: string, nameservers?: string[], dhcpRanges?: string[], problem?: string}}
@@ -120,7 +122,7 @@ export function readSettings({ settings, block: own, subnet }, network) {
 }
 
 /**
- * Whether a range may only show the usable addresses of its subnet.
+ * Whether a range covers almost all of `block`, so that it may only be listing the subnet's usable addresses.
  * @type {(span: Span, block: ip.Prefix) => boolean}
  */
 export function fills({ first, last }, block) {
@@ -153,14 +155,15 @@ function newPool(network, entry, options) {
   const { gateway, nameservers, dhcpRanges, problem } = readSettings(entry, network);
   if (problem) return settle(row, "unclear", problem);
   body.gateway = network.gateway = gateway;
-  // A pool's own `dns` replaces all that it inherits.
+  // Copy the inherited DNS settings too, because a pool with its own `dns` inherits none.
   if (nameservers) body.dns = { ...lineageOf(parent).find(({ pool }) => pool)?.pool?.status.dns, nameservers };
   body.dhcpRanges = dhcpRanges;
   return row;
 }
 
 /**
- * Shows the gateway that a subnet inherits, or else adds the chosen one. No gateway is added where the sheet has an ordinary host.
+ * Sets a new subnet's gateway: the gateway that it inherits, or else the user's choice of first or last address. The chosen
+ * address is not used if the sheet has an ordinary host there.
  * @type {(network: Network, entry: Entry, hosts: Entry[], options: Options) => void}
  */
 function addGateway(network, { settings }, hosts, options) {

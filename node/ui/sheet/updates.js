@@ -1,6 +1,6 @@
 // Compares a row with the pool or claim that exists, and prepares the requests that would give it the row's values.
 //
-// In an export, an empty cell removes a value. In any other sheet, it says nothing.
+// In an export, an empty cell removes a value. In any other sheet, an empty cell leaves the value unchanged.
 
 /** @import {Claim, Pool} from "../types.js" */
 /** @import {Row, Update} from "./types.js" */
@@ -14,7 +14,7 @@ import { settle } from "./outcome.js";
 
 /** An edit cannot change these fields. */
 const FIXED = ["cidrs", "parent", "space", "owner", "purpose", "carvedFor"];
-/** These fields identify the object, or only restore its status in a copy. */
+/** The fields that are not compared, because they identify the object, or only restore its status in a copy. */
 const UNCOMPARED = ["name", "cidr", "pool", "phase", "generation", "reclaimAt", "formerAddresses", "resolvedCidrs"];
 
 /**
@@ -25,9 +25,9 @@ const UNCOMPARED = ["name", "cidr", "pool", "phase", "generation", "reclaimAt", 
 export function comparePool(row, pool, wanted) {
   const stored = poolValues(pool);
   if (wanted.strategy) stored.strategy = pool.strategy;
-  // A root pool keeps its owner as an annotation.
+  // For an ordinary sheet, also read the owner from the annotation, where a root pool keeps it.
   if (!row.cells) stored.owner ??= pool.annotations?.owner;
-  // The node keeps the label equal to the field.
+  // Ignore an empty label `vlan`, because the node keeps that label equal to the field `vlan`.
   const { "label:vlan": vlanLabel, ...others } = wanted;
   const update = compare(row, pool, vlanLabel ? wanted : others, stored);
   return settleExisting(row, update, wanted.name);
@@ -42,11 +42,12 @@ export function compareClaim(row, claim) {
   const { allocatedCIDR, generation, manager } = claim.status;
   const wanted = { ...(row.cells ?? statedValues(body)) };
   const isMoved = Boolean(body.cidr) && body.cidr !== allocatedCIDR;
-  // A host's row repeats the site and the VLAN of its subnet.
+  // A host's row often repeats the site and the VLAN of its subnet. Do not add those values as labels to a claim that
+  // lacks them.
   if (!row.cells && !claim.labels?.site && isAtSite(inside, wanted["label:site"] ?? "")) delete wanted["label:site"];
   if (!row.cells && !claim.labels?.vlan && parseVlan(wanted["label:vlan"] ?? "").value === inside?.vlan)
     delete wanted["label:vlan"];
-  // A move takes the host out of its DHCP range, or off the gateway.
+  // Do not compare these two flags for a moved host, because a move takes it out of its DHCP range, or off the gateway.
   if (isMoved) for (const field of ["isRouter", "inDhcpRange"]) delete wanted[field];
   const update = { ...compare(row, claim, wanted, claimValues(claim)), generation };
   if (isMoved) {
@@ -100,7 +101,7 @@ function compare(row, object, wanted, stored) {
 }
 
 /**
- * The labels that a row sets, and with an undefined value those that it removes.
+ * Returns the labels that a row sets or removes. A removed label has the value undefined.
  * @type {(wanted: Record<string, any>, stored: Record<string, any>) => Map<string, string | undefined>}
  */
 function wantedLabels(wanted, stored) {

@@ -38,7 +38,8 @@ export function assignVlans(added, networks, existing, options) {
 }
 
 /**
- * Equal IDs within one import are shared. An ID that only another pool has makes its row unclear.
+ * Works out the VLAN IDs of an import's new pools. Pools of the import that have the same ID share it. A row becomes unclear if
+ * its ID belongs to a pool that the import does not list.
  * @param {Row[]} added The new pools.
  * @param {Networks} networks
  * @param {Row[]} existing The import's rows that add nothing.
@@ -73,7 +74,8 @@ export function shareVlans(added, networks, existing) {
 }
 
 /**
- * Parents come before their children, stated IDs before `next`, and `next` before `sameAs`.
+ * Orders the rows of new pools for creation: parents before their children, explicit VLAN IDs before `next`, and `next` before
+ * `sameAs`.
  * @type {(one: Row, other: Row) => number}
  */
 export function creationOrder(one, other) {
@@ -94,7 +96,7 @@ export function readVlanRanges(text) {
 function setDomain(network, { name, settings }, { body }, { isLimited, addsSiteDefaults }) {
   const { parent, isSite } = network;
   const stated = settings["vlan-domain"] && (nameFrom(settings["vlan-domain"]) || settings["vlan-domain"]);
-  // The halves of a dual-stack site have the same written name, and so share the domain.
+  // Name the domain after the site's name in the sheet, so that the IPv4 and IPv6 halves of a dual-stack site share it.
   if (isSite && addsSiteDefaults && !isLimited) Object.assign(body, siteVlanDefaults(nameFrom(name) || network.name));
   if (parent?.vlanRanges?.length) body.vlanRanges = undefined;
   if (stated) body.vlanDomain = stated === parent?.vlanDomain ? undefined : stated;
@@ -105,7 +107,7 @@ function setDomain(network, { name, settings }, { body }, { isLimited, addsSiteD
 }
 
 /**
- * Before state version 7, a VLAN is a label.
+ * Stores a new pool's VLAN as a label, because pools have no field `vlan` before state version 7.
  * @type {(network: Network, entry: Entry, row: Row) => void}
  */
 function useLabel(network, { settings }, row) {
@@ -116,7 +118,7 @@ function useLabel(network, { settings }, row) {
     network.vlan = body.vlan;
     body.labels.vlan = String(body.vlan);
     const inherited = lineageOf(network).find(({ pool }) => pool)?.pool?.status.parameters;
-    // The hosts would otherwise be configured with the VLAN of the parent.
+    // Override an inherited parameter `vlan`, or the pool's hosts would be configured with the parent's VLAN.
     if (inherited?.vlan) body.parameters = { ...inherited, vlan: body.labels.vlan };
   }
   body.vlan = undefined;

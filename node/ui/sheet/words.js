@@ -2,7 +2,10 @@
 
 import words from "./words.json" with { type: "json" };
 
-/** `proposals` has headings that ipamctl recognizes by their words and cells, or that only the console has a use for. */
+/**
+ * Maps each known heading to its meaning. `words.proposals` adds the headings that ipamctl recognizes by their words and cells,
+ * or that only the console uses.
+ */
 const MEANINGS = new Map(
   [words.headings, words.proposals]
     .flatMap((lists) => Object.entries(lists))
@@ -18,7 +21,7 @@ export function meaningOf(heading) {
   const label = [plain(heading), plain(heading).replace(/(id|number|nummer|nr|no)$/, "")].find((it) => isAmong(words.labels, it));
   const whole = MEANINGS.get(plain(heading)) ?? (label ? `label:${label}` : "");
   if (whole || !/[/(&]/.test(heading)) return whole.replace(/^label:(site|vlan)$/, "$1");
-  // Alternatives, as in "Device/Host".
+  // The heading lists alternatives, as in "Device/Host", so look up each part.
   const parts = heading.split(/[/(&]/).map(meaningOf);
   if (!parts.every(isFreeText)) return "";
   return parts.find((part) => part === "name" || part === "label:dns-name") ? "name" : (parts[0] ?? "");
@@ -46,7 +49,7 @@ export function saysDhcp(text) {
   return telling.length > 0 && telling.every((word) => isAmong(words.dynamic, word));
 }
 
-/** @param {string} cell People write a dash or "n/a" for nothing. */
+/** @param {string} cell A cell's text. A dash or "n/a" counts as empty. */
 export function hasValue(cell) {
   return !/^(n\/a|\[\])?$/i.test(cell.replace(/^[-–—#]+|(?<![-–—#])[-–—#]+$/g, ""));
 }

@@ -1,5 +1,5 @@
-// Reads the cells of an .xlsx workbook (ECMA-376) as text. tests/console/test_workbooks.py compares them with those of
-// calamine, which `ipamctl import` uses. A formula gives the result that was saved with it.
+// Reads the cells of an .xlsx workbook (ECMA-376) as text. tests/console/test_workbooks.py compares the result with
+// that of calamine, the library that `ipamctl import` uses. A formula gives the result that was saved with it.
 
 /** @import {Grid} from "./types.js" */
 
@@ -11,14 +11,17 @@ import { openZip, UnreadableFile } from "./zip.js";
 /** @typedef {{strings: string[], dateStyles: boolean[], is1904: boolean}} Shared What the cells of all sheets refer to. */
 
 const DAY_MS = 86_400_000;
-/** The built-in formats of dates and times, without the duration 46. */
+/** Matches the IDs of Excel's built-in date and time formats, except 46, which is a duration. */
 const DATE_FORMAT_ID = /^(1[4-9]|2[0-27-9]|3[0-6]|4[57]|5[0-8])$/;
 const AS_IS = { createHTML: (/** @type {string} */ text) => text };
-/** `DOMParser` needs a Trusted Types policy even for XML. Only strings leave this module, never nodes. */
+/**
+ * The Trusted Types policy, which `DOMParser` needs even for XML. It passes text through unchanged: only strings leave this
+ * module, never DOM nodes.
+ */
 let policy = AS_IS;
 
 /**
- * The worksheets, hidden ones included. Throws `UnreadableFile`.
+ * Returns a grid for each worksheet, including hidden sheets. Throws `UnreadableFile`.
  * @param {ArrayBuffer} buffer
  * @returns {Promise<Grid[]>}
  */
@@ -52,7 +55,7 @@ async function readSheets(zip) {
     const id = [...sheet.attributes].find(({ localName }) => localName === "id")?.value;
     const link = links.find((it) => it.id === id);
     if (!link) throw new Error(`the sheet ${id} is missing`);
-    // Charts and dialogs have no cells.
+    // Skip chart and dialog sheets, which have no cells.
     if (link.type !== "worksheet") continue;
     grids.push({
       name: sheet.getAttribute("name") ?? "",
@@ -72,7 +75,7 @@ function readCells(sheet, shared) {
   /** @type {Map<number, Grid["rows"][number]>} */
   const rows = new Map();
   let [number, characters, uncomputed, hasResults, isWide] = [0, 0, "", false, false];
-  /** @param {string} text Any number of cells can refer to one long string. */
+  /** @param {string} text A cell's text. The total is limited, because any number of cells can refer to one long string. */
   function count(text) {
     characters += text.length;
     if (characters > UNPACKED_BYTES_MAX) throw new UnreadableFile(`has more than ${UNPACKED_BYTES_MAX >> 20} MiB of text`);
@@ -86,7 +89,8 @@ function readCells(sheet, shared) {
       [column, number] = reference ? position(reference) : [column + 1, number];
       const text = readValue(cell, shared);
       const [formula] = below(cell, "f");
-      // Libraries that cannot compute a formula save no result, or 0 even for text.
+      // Detect a formula without a result. A library that cannot compute formulas saves no result, or saves 0 even for
+      // a text formula.
       const isMissing = text === "0" ? /&|CONCAT/.test(formula?.textContent ?? "") : !text && cell.getAttribute("t") !== "str";
       if (formula && isMissing) uncomputed ||= reference ?? `row ${number}`;
       else if (formula && text !== "0") hasResults = true;
@@ -102,7 +106,7 @@ function readCells(sheet, shared) {
   }
   const sorted = [...rows.values()].sort((one, other) => one.number - other.number);
   const indexes = new Map(sorted.map((row, index) => [row.number, index]));
-  // A merged cell applies to each of its rows.
+  // Copy the text of a merged cell into each row that it spans.
   for (const merge of below(sheet, "mergeCells", "mergeCell")) {
     const [from = "", to = from] = (merge.getAttribute("ref") ?? "").split(":");
     const [[column, top], [, bottom]] = [position(from), position(to)];
@@ -139,7 +143,7 @@ function readValue(cell, { strings, dateStyles, is1904 }) {
   if (type === "b") return String(isTrue(value));
   if ((type && type !== "n") || Number.isNaN(Number(value))) return unescapeText(value);
   const number = Number(value);
-  // Excel counts 29 February 1900, which did not exist.
+  // Excel counts 29 February 1900, which did not exist, so dates before it need an epoch that is one day later.
   const epoch = is1904 ? Date.UTC(1904, 0, 1) : Date.UTC(1899, 11, number < 60 ? 31 : 30);
   const date = dateStyles[Number(cell.getAttribute("s") ?? -1)] && new Date(epoch + Math.round(number * DAY_MS)).toJSON();
   return date ? date.replace(/T.*/, "") : String(number);
@@ -152,7 +156,7 @@ function readValue(cell, { strings, dateStyles, is1904 }) {
 function findDateStyles(styles) {
   const custom = new Map(
     below(styles, "numFmts", "numFmt").map((format) => {
-      // Excel allows 255 characters.
+      // Read at most 255 characters, which is Excel's limit for a format code.
       const code = (format.getAttribute("formatCode") ?? "").slice(0, 255);
       const [tokens = ""] = code.replace(/"[^"]*"|[\\_*].|general|e[+-]/gi, "").split(";");
       const isDate = !/\[(h+|m+|s+)\]/i.test(tokens) && /[dmhysbeg]|aaa|a\/p/i.test(tokens.replace(/\[.*?\]/g, ""));
@@ -171,7 +175,7 @@ function richText(item) {
   return [...below(item, "t"), ...below(item, "r", "t")].map((run) => unescapeText(run.textContent ?? "")).join("");
 }
 
-/** @param {string} text It has `_x000D_` for a character that XML cannot hold. */
+/** @param {string} text Text with escapes such as `_x000D_`, each for a character that XML cannot hold. */
 function unescapeText(text) {
   return text.replace(/_x([\dA-Fa-f]{4})_/g, (_, code) => String.fromCharCode(Number.parseInt(code, 16)));
 }
@@ -214,7 +218,7 @@ async function readLinks(zip, path) {
  */
 async function readXml(zip, path) {
   const text = decodeText(await zip.read(path)).trimStart();
-  // Entities could expand past the size limit, and the format forbids them.
+  // Refuse a DTD: its entities could expand past the size limit, and the .xlsx format forbids it.
   if (text.includes("<!DOCTYPE")) throw new Error(`${path} has a DTD`);
   if (policy === AS_IS) policy = Reflect.get(globalThis, "trustedTypes")?.createPolicy("workbook-xml", AS_IS) ?? AS_IS;
   const xml = new DOMParser().parseFromString(policy.createHTML(text), "application/xml");
@@ -223,7 +227,8 @@ async function readXml(zip, path) {
 }
 
 /**
- * The elements at a path of names. Writers differ in their namespaces and prefixes.
+ * Returns the children of `parent` named `name`, or their children named `innerName`. Only local names are compared, because
+ * programs write different namespaces and prefixes.
  * @param {Element | undefined} parent
  * @param {string} name
  * @param {string} [innerName]

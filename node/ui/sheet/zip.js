@@ -1,10 +1,10 @@
 // Reads files from a ZIP archive (PKWARE's APPNOTE.TXT), up to a total size.
 
-/** A file that the console does not read. The message completes a sentence that starts with the file's name. */
+/** The error for a file that the console cannot read. The message completes a sentence that starts with the file's name. */
 export class UnreadableFile extends Error {}
 
 const END_SIGNATURE = 0x06054b50;
-/** In place of a size or offset that is in a ZIP64 record. Streaming writers use those for small files too. */
+/** The value that stands in for a size or offset that is in a ZIP64 record. Streaming writers use ZIP64 even for small files. */
 const ZIP64 = 0xffffffff;
 const CRC_TABLE = Uint32Array.from({ length: 256 }, (_, byte) => {
   let crc = byte;
@@ -13,9 +13,10 @@ const CRC_TABLE = Uint32Array.from({ length: 256 }, (_, byte) => {
 });
 
 /**
- * Names are in lower case. A damaged archive throws an error, here or in `read`.
+ * Opens a ZIP archive, and returns its file names in lower case and a function `read`. A damaged archive throws an error, here or
+ * in `read`.
  * @param {ArrayBuffer} buffer
- * @param {number} unpackedBytesMax For all calls of `read` together.
+ * @param {number} unpackedBytesMax The limit on the bytes that all calls of `read` unpack together.
  */
 export function openZip(buffer, unpackedBytesMax) {
   const entries = readDirectory(buffer);
@@ -28,7 +29,7 @@ export function openZip(buffer, unpackedBytesMax) {
     left -= entry.size;
     if (left < 0) throw new UnreadableFile(`is larger than ${unpackedBytesMax >> 20} MiB when unpacked`);
     let [fed, filled] = [0, 0];
-    // Small pieces, because each one is unpacked whole and may grow a thousand times.
+    // Feed the decompressor small pieces, because it unpacks each piece whole, and a piece may grow a thousandfold.
     const packed = new ReadableStream({
       pull(stream) {
         if (fed >= entry.packed.length) return stream.close();
@@ -39,7 +40,7 @@ export function openZip(buffer, unpackedBytesMax) {
     const reader = (entry.isStored ? packed : packed.pipeThrough(new DecompressionStream("deflate-raw"))).getReader();
     const bytes = new Uint8Array(entry.size);
     for (let piece = await reader.read(); !piece.done; piece = await reader.read()) {
-      // This throws as soon as the file exceeds its stated size.
+      // `set` throws as soon as the file exceeds its stated size.
       bytes.set(piece.value, filled);
       filled += piece.value.length;
     }

@@ -29,7 +29,7 @@ import { progress } from "./widgets/progress.js";
 import { renderTree } from "./widgets/tree.js";
 
 /**
- * @typedef {object} Page It lives while the URL's path stays the same.
+ * @typedef {object} Page A page of the console. The object lives as long as the URL's path stays the same.
  * @property {string} title
  * @property {HTMLElement} element
  * @property {(route: Route) => unknown} update Loads and shows the data. Called on every navigation and change.
@@ -50,7 +50,7 @@ const PAGES = new Map(
     access: accessPage,
   }),
 );
-/** These pages are not about a tenant. They must work while pools cannot be read, so they do not keep them up to date. */
+/** The pages that are not about a tenant. They must work while pools cannot be read, so the pools are not loaded for them. */
 const CLUSTER_PAGES = ["cluster", "access"];
 const REFRESH_PAUSE_MS = 400;
 
@@ -59,7 +59,7 @@ const loading = h("div");
 const begin = sequence();
 /** @type {{key: string, tenant: string, page: Page, left: AbortController} | undefined} */
 let current;
-/** The last update failed for a reason that will pass. */
+/** True if the last update of the page failed with a temporary error, so that it should be repeated. */
 let needsRetry = false;
 
 async function authenticate() {
@@ -90,7 +90,7 @@ async function navigate() {
   const [firstTenant] = session.tenants;
   const create = PAGES.get(route.page);
   if (!route.tenant && firstTenant) return replace(href({ ...route, tenant: firstTenant }));
-  // The URL of the hosts in 0.5.0.
+  // Redirect the URL that the table of hosts had in version 0.5.0.
   if (route.page === "subnets" && route.params.tab === "hosts") {
     return replace(href({ page: "hosts", params: { ...route.params, tab: undefined } }));
   }
@@ -137,7 +137,7 @@ async function update(reloadPools) {
   const isLatest = begin();
   const route = currentRoute();
   const page = current?.page;
-  // After the URL has changed, `navigate` is about to run.
+  // Do nothing if the URL already names another page: `navigate` is about to run.
   if (!page || current?.key !== href({ ...route, params: {} })) return;
   try {
     if (reloadPools && route.tenant && !CLUSTER_PAGES.includes(route.page)) await loadPools(route.tenant, showProgress);
@@ -193,7 +193,8 @@ monitorHealth(() => {
   if (route.page === "cluster" || (needsRetry && health.state === "ready")) refresh();
   if (health.revision !== knownRevision) {
     refreshSession();
-    // A tenant's watch leaves out what other tenants claim in its shared pools.
+    // Refresh on any change in the cluster if the tenant's watch may miss it. The watch leaves out tokens and bindings,
+    // and what other tenants claim in this tenant's shared pools.
     if (route.page === "access" || [...pools.byName.values()].some((pool) => pool.sharedWith?.length)) refresh();
   }
   knownRevision = health.revision;

@@ -1,7 +1,7 @@
 // The parts of the API's documents that the console reads. /openapi.json has the full schemas.
 
 /** @typedef {Record<string, string>} Labels */
-/** @typedef {string | {name: string, tenant?: string}} PoolRef An object if the pool is another tenant's. */
+/** @typedef {string | {name: string, tenant?: string}} PoolRef A pool's name, or an object if the pool is another tenant's. */
 /** @typedef {number | "next" | {sameAs: string} | {shared: number}} VlanRequest */
 /** @typedef {{from: string, to: string}} HistoryGap */
 
@@ -165,7 +165,7 @@
  * @property {string} [toBy]
  * @property {number} [toRevision]
  * @property {{to: string, labels?: Labels, description?: string}[]} [earlier] The values until each edit, oldest first.
- * @property {boolean} [earlierOmitted] Later edits are missing from `earlier`.
+ * @property {boolean} [earlierOmitted] True if later edits are missing from `earlier`.
  * @property {string} [valuesUnknownBefore]
  */
 
@@ -192,7 +192,7 @@
  * @property {string} [block]
  * @property {string} [claim]
  * @property {string} [reason]
- * @property {string} [reserved_as] As `reservedAs` of an allocation.
+ * @property {string} [reserved_as] The same values as an allocation's `reservedAs`.
  */
 
 /** @typedef {{cidr: string, prefixLength: number, items: Cell[], pools: {name: string, cidr: string}[]}} Grid */

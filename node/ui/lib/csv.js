@@ -1,6 +1,9 @@
 // Writes CSV downloads, and reads the tables that spreadsheets save or copy.
 
-/** @typedef {{number: number, cells: string[]}} SheetRow Numbered from 1 as in a spreadsheet, so empty rows count. */
+/**
+ * @typedef {{number: number, cells: string[]}} SheetRow A row of a table. `number` starts at 1 and counts empty rows, as in a
+ *   spreadsheet.
+ */
 
 export const SEPARATORS = { "\t": "Tab", ";": "Semicolon", ",": "Comma", "|": "Vertical bar", " ": "Spaces" };
 const SEPARATOR_LINE = /^"?sep=(.)"?[\t;,]*\n/i;
@@ -10,7 +13,8 @@ const MONTHS = "january february march april may june july august september octo
 /**
  * One CSV record (RFC 4180). A cell that a spreadsheet could evaluate as a formula gets a leading apostrophe.
  * @param {(string | number | undefined)[]} cells
- * @param {boolean[]} [isText] The cells that also get one if a spreadsheet could take them for a number or a date.
+ * @param {boolean[]} [isText] True for each cell that also gets an apostrophe if a spreadsheet could take it for a number or a
+ *   date.
  */
 export function record(cells, isText = []) {
   const quoted = cells.map((cell, index) => {
@@ -55,7 +59,7 @@ export function download(name, parts) {
  * @param {Uint8Array} bytes
  */
 export function decodeText(bytes) {
-  // Without a byte order mark, UTF-16 shows in the zero byte of each ASCII character.
+  // Without a byte order mark, UTF-16 is recognized by the zero byte in each ASCII character.
   const zero = bytes.indexOf(0);
   if (bytes[0] === 0xff && bytes[1] === 0xfe) return new TextDecoder("utf-16le").decode(bytes);
   if (bytes[0] === 0xfe && bytes[1] === 0xff) return new TextDecoder("utf-16be").decode(bytes);
@@ -68,13 +72,13 @@ export function decodeText(bytes) {
 }
 
 /**
- * The separator that a `sep=` line names, or else the one that splits the most rows.
+ * Returns the separator that a `sep=` line names, or else the separator that splits the most rows.
  * @param {string} text
  */
 export function guessSeparator(text) {
   const named = SEPARATOR_LINE.exec(text)?.[1];
   if (named && Object.hasOwn(SEPARATORS, named)) return named;
-  // Spaces also occur inside names, so they only count next to an address.
+  // Names contain spaces too, so a space is a candidate only if the text has an IP address, and its rows count half.
   const candidates = Object.keys(SEPARATORS).filter((separator) => separator !== " " || /(\.\d+){3}|::/.test(text));
   const counts = candidates.map((separator) => {
     const split = readRows(text, separator, 50).filter(({ cells }) => cells.length > 1).length;
@@ -105,7 +109,7 @@ export function readRows(text, separator, limit) {
       cells.push(value.slice(Number(isGuarded)).trim());
       isLast = !after || after === "\n";
     }
-    // A rule under the headings, as in Markdown, counts as empty.
+    // Skip empty rows, and a line of dashes such as the one under a Markdown table's headings.
     if (!cells.every((text) => /^([:+]*---[-:+]*)?$/.test(text))) rows.push({ number, cells });
   }
   return rows;

@@ -27,8 +27,8 @@ export function h(tag, attributes = {}, ...children) {
 }
 
 /**
- * Makes the children of `parent` equal to `content`, reusing the nodes that are there. Focus, scroll position and
- * selected text therefore survive live updates. An element is only reused for one with the same `data-key`.
+ * Makes the children of `parent` equal to `content`, reusing the nodes that are there. Focus, scroll position and selected text
+ * therefore survive live updates. An element is reused only if the new element has the same `data-key`.
  * @param {Element} parent
  * @param {...Content} content
  */
@@ -47,7 +47,7 @@ export function patch(parent, ...content) {
 }
 
 /**
- * An element of index.html.
+ * Returns the element of index.html that has this ID.
  * @param {string} id
  */
 export function byId(id) {
@@ -83,7 +83,7 @@ function update(old, next) {
  * @param {string} value
  */
 function setAttribute(element, name, value) {
-  // The Content-Security-Policy forbids style attributes, but allows the CSSOM.
+  // Set styles through the CSSOM, because the Content-Security-Policy forbids style attributes.
   if (name === "style") element.style.cssText = value;
   else element.setAttribute(name, value);
 }

@@ -32,7 +32,7 @@ export function plural(value, noun) {
 }
 
 /**
- * A share as a percentage. Only an empty pool is 0%, and only a full one 100%.
+ * Formats a share from 0 to 1 as a percentage. Rounding never gives 0% or 100%, which mean an empty and a full pool.
  * @param {number} share
  */
 export function percent(share) {

@@ -1,11 +1,15 @@
-// The DNS name and the MAC address of a claim, which are labels. The rules are those of api/src/host_labels.rs.
+// The DNS name and the MAC address of a claim, which are labels. The validation rules are the same as in
+// api/src/host_labels.rs.
 
 /** @import {Labels} from "../types.js" */
 
-/** @typedef {{value?: string, problem?: string}} Parsed The stored notation, or the rule that a text breaks. */
+/**
+ * @typedef {{value?: string, problem?: string}} Parsed A parser's result: `value` in the stored notation, or `problem`, the rule
+ *   that the text breaks.
+ */
 
 /**
- * A claim's labels, with the two well-known ones apart.
+ * Splits a claim's labels into its DNS name, its MAC address and all other labels.
  * @param {Labels} [labels]
  */
 export function splitLabels({ "dns-name": dnsName, mac, ...others } = {}) {
@@ -13,7 +17,7 @@ export function splitLabels({ "dns-name": dnsName, mac, ...others } = {}) {
 }
 
 /**
- * A fully qualified host name in lower case, without a trailing dot.
+ * Parses a fully qualified host name. The value is in lower case, without a trailing dot.
  * @param {string} text
  * @returns {Parsed}
  */
@@ -29,7 +33,7 @@ export function parseDnsName(text) {
 }
 
 /**
- * A MAC address in any usual notation as aa:bb:cc:dd:ee:ff.
+ * Parses a MAC address in any usual notation. The value has the form aa:bb:cc:dd:ee:ff.
  * @param {string} text
  * @returns {Parsed}
  */

@@ -43,7 +43,7 @@ function parseV6(text) {
 }
 
 /**
- * The first address of a prefix, IPv6 in the form of RFC 5952.
+ * Formats the first address of a prefix. An IPv6 address gets the form of RFC 5952.
  * @param {Prefix} block
  */
 export function address({ bits, first }) {
@@ -80,7 +80,7 @@ export function short(text) {
 }
 
 /**
- * The number of addresses.
+ * The number of addresses in a prefix.
  * @param {Prefix} block
  */
 export function size(block) {
@@ -118,7 +118,7 @@ export function span(one, other) {
 }
 
 /**
- * A number that orders blocks as `compare` does.
+ * Returns a sort key that orders blocks as `compare` does.
  * @param {Prefix} block
  */
 export function rank({ bits, first, length }) {
@@ -126,7 +126,7 @@ export function rank({ bits, first, length }) {
 }
 
 /**
- * Orders by family, then address.
+ * Orders two prefixes by family, then by address, then by prefix length.
  * @param {Prefix} one
  * @param {Prefix} other
  */

@@ -4,21 +4,24 @@
 
 import { fold, spellings } from "./match.js";
 
-/** A quoted text, with a quote inside it doubled. Phones and word processors write typographic quotes. */
+/**
+ * The pattern for a quoted text, in which a quote is doubled. It also accepts the typographic quotes that phones and word
+ * processors write.
+ */
 const QUOTED = `"(?:[^"]|"")*"|[„“][^“”]*[“”]`;
-/** The filter of a table reads `vlan=` and `mac=` by rules of their own. */
+/** Keys that `labelFilter` ignores, because a table's filter has separate rules for `vlan=` and `mac=`. */
 const OTHER_TERMS = ["vlan", "mac"];
 
 /**
  * @param {Labels | undefined} labels
- * @param {string} key It may be the name of a property that every object has, such as `constructor`.
+ * @param {string} key The label's key. It may be the name of a property that every object has, such as `constructor`.
  */
 export function labelOf(labels, key) {
   return labels && Object.hasOwn(labels, key) ? labels[key] : undefined;
 }
 
 /**
- * The keys that occur, the most frequent first.
+ * Returns the label keys that occur in `rows`, the most frequent first.
  * @param {{labels?: Labels}[]} rows
  * @param {string[]} [except]
  */
@@ -40,9 +43,10 @@ export function labelTerm(key, value) {
 }
 
 /**
- * Takes the terms about labels out of a filter's text. `rack=r1` needs the whole value, in any case, so it does not
- * match `r10`. `rack=` matches any value. A value with spaces needs no quotes: it has as many of the following words as make
- * up a value of one of the rows.
+ * Takes the terms about labels out of a filter's text, and returns the remaining text and a test for those terms.
+ *
+ * `rack=r1` matches the whole value, ignoring case, so it does not match `r10`. `rack=` matches any value. A value with spaces
+ * needs no quotes: the term takes the longest run of following words that is the label's value in some row.
  * @param {string} query
  * @param {{labels?: Labels}[]} rows A term with a key that no row has stays in the text.
  * @returns {{rest: string, hasLabels: (labels?: Labels) => boolean}}
@@ -70,7 +74,7 @@ export function labelFilter(query, rows) {
 }
 
 /**
- * Reads the value at the start of a text. Accents count only if a label has the value exactly as it is typed.
+ * Reads a label's value at the start of a text. Accents are ignored, unless a label has the value with exactly the typed accents.
  * @param {string} text The text after the equals sign.
  * @param {string[]} values The values that the label has in the rows.
  * @returns {{length: number, wanted: Set<string>}} The number of characters read, and the values that they stand for.

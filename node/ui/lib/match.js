@@ -7,18 +7,24 @@ import * as ip from "./ip.js";
 
 /** @typedef {{blocks: Prefix[], texts: (string | undefined)[], vlan?: number, mac?: string}} Searchable */
 
-/** A VLAN as a term of a query, such as `vlan 20`, `VLAN20`, `vlan=020` or `VLAN-ID: 20`. The group is the number. */
+/** Matches a VLAN in a query, such as `vlan 20`, `VLAN20`, `vlan=020` or `VLAN-ID: 20`. The capture group is the ID. */
 export const VLAN_TERM = /(?<!\S)vlan(?:[\s_-]?id)?[\s=:#_-]*(\d+)(?!\S)/gi;
 const VLAN_IN_TEXT = /vlan(?:[ _-]?id)?[ =:#_-]*(\d+)/gi;
-/** Bytes that are separated by spaces, such as `00 50 56`. Two numbers would too often be something else. */
+/**
+ * Matches three to six bytes of a MAC address that spaces separate, such as `00 50 56`. Only two numbers would too often be
+ * something else.
+ */
 const SPACED_BYTES = /(?<!\S)[\da-f]{2}(?: [\da-f]{2}){2,5}(?!\S)/gi;
-/** @type {Record<string, string>} Letters that Unicode does not decompose. The server's search folds the same ones. */
+/**
+ * @type {Record<string, string>} Plain spellings of the letters that Unicode does not decompose. The server's search replaces the
+ *   same letters.
+ */
 const LETTERS = { ß: "ss", æ: "ae", œ: "oe", ø: "o", ł: "l", đ: "d", ð: "d", ħ: "h", ı: "i", ς: "σ" };
 
 /**
- * A test of whether a row has every word of a query. An address or CIDR matches the blocks that overlap it, a MAC
- * address or a part of one matches in any notation, and `vlan 30` matches that VLAN. Any other word is a part of a
- * text, in any case and with any accents.
+ * A test of whether a row has every word of a query. An address or CIDR matches the blocks that overlap it, a MAC address or a
+ * part of one matches in any notation, and `vlan 30` matches that VLAN. Any other word matches a part of the row's texts,
+ * ignoring case and accents.
  * @param {string} query
  * @returns {(row: Searchable) => boolean}
  */
@@ -47,8 +53,8 @@ export function isOfVlan({ vlan, texts }, id) {
 }
 
 /**
- * A MAC address or a part of one in the stored notation: `0050.56ab` becomes `00:50:56:ab`. Undefined if the word has fewer than
- * four digits or is in no notation of MAC addresses, as `10.20` is not.
+ * Converts a MAC address, or a part of one, to the stored notation: `0050.56ab` becomes `00:50:56:ab`. Returns undefined if the
+ * word has fewer than four digits, or is not written like a MAC address, such as `10.20`.
  * @param {string} word
  */
 export function macPart(word) {
@@ -61,7 +67,8 @@ export function macPart(word) {
   const width = Math.max(...groups.map(({ length }) => length));
   const isOneGroup = groups.length === 1;
   if (!isOneGroup && !(word.includes(".") ? [4] : [2, 4, 6]).includes(width)) return undefined;
-  // Only the outer groups can be cut off, but some programs print a byte without its leading zero.
+  // Only the first and last group may be incomplete. Pad the inner bytes, because some programs omit a byte's leading
+  // zero.
   const inner = groups.slice(1, -1).map((group) => (width === 2 ? group.padStart(2, "0") : group));
   if (inner.some(({ length }) => length !== width)) return undefined;
   const [first = "", last = ""] = [groups[0], isOneGroup ? "" : groups.at(-1)];
@@ -85,7 +92,7 @@ function wordTest(word) {
 }
 
 /**
- * The folded texts by which a text is found. "Büro" has two: `buro` and `buero`.
+ * Returns the spellings under which a search finds a text, in lower case and without accents. "Büro" has two: `buro` and `buero`.
  * @param {string} text
  */
 export function spellings(text) {

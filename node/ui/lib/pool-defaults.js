@@ -4,7 +4,7 @@
 
 /** @typedef {{bits: 32 | 128, length: number}} Size */
 
-/** It avoids VLAN 1, and the IDs from 1002 on, some of which switches reserve. */
+/** The VLAN range proposed for a new site. It avoids VLAN 1, and the IDs from 1002 on, some of which switches reserve. */
 export const VLAN_RANGE = "100-999";
 
 /**
@@ -16,7 +16,8 @@ export function isSite({ status }) {
 }
 
 /**
- * A site reserves nothing. Its default length tells it from a subnet while it is empty.
+ * Returns the settings proposed for a new site. A site reserves no addresses, so it needs only a default prefix length, which
+ * distinguishes it from a subnet while it is empty.
  * @param {Size} size
  */
 export function siteDefaults({ bits, length }) {
@@ -25,7 +26,8 @@ export function siteDefaults({ bits, length }) {
 }
 
 /**
- * A site gets its own domain even if it would inherit one, because the wider block may have other sites.
+ * Returns the VLAN domain and ranges proposed for a new site. The site gets its own domain even if it would inherit one, because
+ * its parent may contain other sites.
  * @param {string} name
  * @param {Pool} [parent]
  */
@@ -34,8 +36,9 @@ export function siteVlanDefaults(name, parent) {
 }
 
 /**
- * A host that is released by mistake can get its address back for a day. A point-to-point link has no address to spare for a
- * gateway, and a part of a wider link keeps that link's gateway.
+ * Returns the settings proposed for a new subnet. The grace period lets a host that is released by mistake get its address back
+ * for a day. No gateway is proposed for a point-to-point link, which has no address to spare, or for a part of a wider link,
+ * which keeps that link's gateway.
  * @param {Size} size
  * @param {Pool} [parent]
  */

@@ -4,12 +4,12 @@
 
 import * as ip from "./ip.js";
 
-/** @typedef {{bits: 32 | 128, first: bigint, last: bigint}} Range Both ends belong to it. */
+/** @typedef {{bits: 32 | 128, first: bigint, last: bigint}} Range A range of addresses, including `first` and `last`. */
 
 /**
  * @typedef {object} PoolRange An entry of a pool's `dhcpRanges`, `exclude` or `status.formerAddresses`.
  * @property {"dhcpRanges" | "exclude" | "former"} list
- * @property {string} addresses As the API writes them.
+ * @property {string} addresses The range's text, as the API writes it.
  * @property {Range} range
  * @property {string} [reason]
  * @property {string} [was]
@@ -41,7 +41,7 @@ export function between(one, other = one) {
 }
 
 /**
- * The first and the last address.
+ * Returns the first and the last address of a range.
  * @param {Range} range
  * @returns {[ip.Prefix, ip.Prefix]}
  */
@@ -53,7 +53,7 @@ export function ends({ bits, first, last }) {
 }
 
 /**
- * FIRST-LAST, or the only address.
+ * Formats a range as FIRST-LAST, or as one address if it has only one.
  * @param {Range} range
  */
 export function rangeText(range) {
@@ -66,7 +66,7 @@ export function rangeSize({ first, last }) {
 }
 
 /**
- * The prefix that has exactly these addresses, if there is one.
+ * Returns the prefix that has exactly the addresses of `range`, or undefined if there is none.
  * @param {Range} range
  */
 export function asPrefix(range) {
@@ -133,13 +133,13 @@ export function poolRanges(pool) {
       return range ? [{ ...entry, list, range }] : [];
     });
   const leased = (pool.dhcpRanges ?? []).map((addresses) => ({ addresses }));
-  // A former gateway is an entry of `exclude` too.
+  // A former gateway is also an entry of `exclude`. Drop it there, so that it is listed only once.
   const single = new Set(former.filter(({ was }) => was !== "DhcpRange").map(({ addresses }) => ip.short(addresses)));
   const excluded = exclusionsOf(pool).filter(({ addresses }) => !single.has(ip.short(addresses)));
   return [...parsed("dhcpRanges", leased), ...parsed("exclude", excluded), ...parsed("former", former)];
 }
 
-/** @type {Record<string, PoolRange["list"][]>} By `reservedAs`. */
+/** @type {Record<string, PoolRange["list"][]>} For each `reservedAs` of a block, the pool's lists that may have its range. */
 const LISTS = {
   DhcpRange: ["dhcpRanges"],
   Exclusion: ["exclude", "former"],
@@ -157,6 +157,6 @@ export function rangeOfBlock(ranges, { cidr, reservedAs = "", reason = "" }) {
   if (!lists) return;
   const block = between(ip.prefix(cidr));
   const around = ranges.filter(({ list, range }) => lists.includes(list) && covers(range, block));
-  // Exclusions may overlap.
+  // Exclusions may overlap, so prefer the range that has the allocation's reason.
   return around.find((entry) => (entry.reason ?? "") === reason) ?? around[0];
 }

@@ -1,5 +1,5 @@
-// The API's refusals in the console's words. A refusal that daily work meets gets a sentence of its own, which is built from
-// the problem's fields. Any other refusal keeps the API's sentence, with the console's nouns.
+// The API's refusals in the console's words. A common refusal gets a sentence of its own, which is built from the
+// problem's fields. Any other refusal keeps the API's sentence, with the console's nouns.
 
 /** @import {Allocation, Problem} from "../types.js" */
 /** @import {PoolFinder} from "./vocabulary.js" */
@@ -42,7 +42,7 @@ const SENTENCES = {
  */
 export function inConsoleWords(problem, findPool) {
   const reword = (text = "") => reworded(text.replace(/^operations\[\d+\] was refused, so nothing was applied: /, ""), findPool);
-  // In the refusal of a sign-in, "claim" means a claim of a JWT.
+  // Do not reword a refused sign-in: there, "claim" means a JWT claim, not a host.
   if (problem.status === 401) return problem;
   return {
     ...problem,
@@ -86,7 +86,7 @@ export function takenSentence(cidr, held, findPool) {
 }
 
 /**
- * Says which site or subnet has a name. A name that no pool has is taken as a former name.
+ * Says which site or subnet has a name. If no pool is found, the sentence says that the name may be a pool's former name.
  * @param {string} name
  * @param {PoolFinder} findPool
  */

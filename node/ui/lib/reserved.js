@@ -1,6 +1,7 @@
-// The words for what a pool reserves. They come from the typed kind, because anybody can write any reason.
+// The console's words for the addresses that a pool reserves. They depend on the API's `reservedAs`, not on `reason`,
+// which is free text that anybody can write.
 
-/** @type {Record<string, string>} By `reservedAs` of a block, and by `was` of a former address. */
+/** @type {Record<string, string>} The words for each `reservedAs` of a block, and for each `was` of a former address. */
 const KINDS = {
   Gateway: "gateway",
   FormerGateway: "former gateway",

@@ -1,5 +1,6 @@
-// What the console asks the API's search for, and which hits it keeps. The API matches each word as a part of any text, so
-// `vlan 20` also finds VLAN 120, and it knows a MAC address in another notation only if the address is complete.
+// Builds the queries for the API's search, and filters its hits. Both are needed because the API matches each word as a
+// part of any text, so that `vlan 20` also finds VLAN 120, and because it recognizes a MAC address in another notation
+// only if the address is complete.
 
 /** @import {SearchHit} from "../types.js" */
 /** @import {PoolFinder} from "./vocabulary.js" */
@@ -29,7 +30,8 @@ export function needsNarrowing(query) {
 }
 
 /**
- * The hits that have the query's whole VLANs and whole label values, each once.
+ * Merges the hits of the `apiQueries` without duplicates, and keeps only the hits that match the query's VLANs and label values
+ * in full: `vlan 20` drops VLAN 120.
  * @param {string} query
  * @param {SearchHit[][]} answers The hits of each of the `apiQueries`.
  * @param {PoolFinder} findPool

@@ -10,8 +10,9 @@
 const SEPARATOR = /(?<=[-_.:~])/;
 
 /**
- * The text for each label. A name that fits stays. The other names lose the words that they all start or end with, and are cut
- * further in the first way that keeps all of them apart. If no way does, the labels that would be equal show their place.
+ * Returns the text for each label of a map. A name that fits is unchanged. The other names lose the words that they all start or
+ * end with, and are then cut at the end, in the middle or at the start, whichever keeps the most names distinct. A shortened
+ * label that still equals another shows its `place` instead.
  * @param {Label[]} labels
  * @returns {string[]}
  */
@@ -62,7 +63,7 @@ function cutStart(text, fits) {
   return longestFitting(text.length, (length) => `…${text.slice(-length)}`, fits);
 }
 
-/** @type {Cut} Keeps the number at the end, as in `off…12`. */
+/** @type {Cut} Shortens a text but keeps the number at its end, as in `off…12`. */
 function abbreviate(text, fits) {
   const number = /\d*$/.exec(text)?.[0] ?? "";
   const shortened = longestFitting(text.length - number.length, (length) => `${text.slice(0, length)}…${number}`, fits);

@@ -6,8 +6,8 @@ export function sleep(milliseconds) {
 }
 
 /**
- * Wraps `work` so that runs never overlap and calls during a run cause one more run. After a run it pauses for
- * `pauseMs`, or for twice the run's duration if that is longer, so a slow node or browser gets time to recover.
+ * Wraps `work` so that runs never overlap and calls during a run cause one more run. After a run it pauses for `pauseMs`, or for
+ * twice the run's duration (at most 3 s) if that is longer, so a slow node or browser gets time to recover.
  * @param {() => unknown} work
  * @param {number} pauseMs
  */
@@ -32,8 +32,8 @@ export function throttle(work, pauseMs) {
 }
 
 /**
- * Returns a function that starts a task and gives a check of whether that task is still the latest. It keeps a slow
- * response from overwriting a newer one.
+ * Returns a function to call at the start of each task. Each call returns a check of whether that task is still the latest, so
+ * that a slow response does not overwrite a newer one.
  */
 export function sequence() {
   let latest = 0;

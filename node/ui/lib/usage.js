@@ -6,18 +6,19 @@ import * as ip from "./ip.js";
 import { parseRange, rangeSize } from "./range.js";
 
 /**
- * @typedef {object} Usage All counts are addresses.
- * @property {bigint} used In claims and grace periods; for a site without claims, in its subnets.
+ * @typedef {object} Usage How much of a pool is used. All counts are addresses.
+ * @property {bigint} used The addresses in claims and grace periods. For a site without claims, the addresses in its subnets.
  * @property {bigint} free
- * @property {bigint} inSubnets In subnets, if `used` leaves them out.
- * @property {bigint} inDhcp In DHCP ranges.
- * @property {boolean} isDivided `used` counts subnets, so a high share is no shortage.
- * @property {number} [share] From 0 to 1. Absent if no address is left to count, as in a subnet that DHCP serves entirely.
+ * @property {bigint} inSubnets The addresses in subnets, if `used` leaves them out.
+ * @property {bigint} inDhcp The addresses in DHCP ranges.
+ * @property {boolean} isDivided True if `used` counts the addresses of subnets, so that a high share is no shortage.
+ * @property {number} [share] The used share, from 0 to 1. Absent if no address is left to count, as in a subnet that DHCP serves
+ *   entirely.
  */
 
 /**
- * Counts as the API's `fullness` does, so that a row agrees with the tree too. Only fixed hosts in a DHCP range differ:
- * they are used here.
+ * Computes a pool's usage as the API's `fullness` does, so that a table's row agrees with the tree of pools. The only difference
+ * is that fixed hosts in a DHCP range count as used here.
  * @param {Pool} pool
  * @param {(Pool & {carvedFor?: unknown, keepEmptySeconds?: number})[]} [children]
  * @returns {Usage}
@@ -25,7 +26,8 @@ import { parseRange, rangeSize } from "./range.js";
 export function usageOf({ dhcpRanges = [], status }, children = []) {
   const { capacity, blocks, fullness } = status;
   const isDivided = status.children > 0 && fullness === undefined;
-  // Hosts' blocks and the pools of classes are carved by claims, and fill their parent.
+  // Leave out the child pools that ipamd carved for a host or a class. Claims create them, so they count as used in
+  // their parent.
   const planned = children.filter((child) => !child.carvedFor && !(child.owner && child.keepEmptySeconds !== undefined));
   const inSubnets = isDivided ? 0n : sum(planned.map((child) => BigInt(child.status.capacity.total)));
   const used = BigInt(capacity.allocated) + BigInt(capacity.released) - inSubnets;

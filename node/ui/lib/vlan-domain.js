@@ -3,7 +3,7 @@
 /** @import {Pool} from "../types.js" */
 
 /**
- * A pool's VLAN, unless it is an ancestor's.
+ * A pool's own VLAN. Undefined if the pool has none, or inherits it.
  * @param {Pool} [pool]
  */
 export function ownVlan(pool) {
@@ -11,7 +11,8 @@ export function ownVlan(pool) {
 }
 
 /**
- * The pools below `top` that follow it into a domain, the IDs that they would share, and their values that are no IDs.
+ * Predicts the result of giving `top` a VLAN domain. Returns the pools below `top` that inherit the domain (`heirs`), the VLAN
+ * IDs that several pools would then have (`duplicates`), and the joining pools whose VLAN is not a valid ID (`invalid`).
  * @param {Pool[]} all The pools of the tenant.
  * @param {Pool} top
  * @param {string} domain
@@ -32,7 +33,8 @@ export function previewDomain(all, top, domain) {
 }
 
 /**
- * The members that give a domain its IDs: those with their own ID, and one for each ancestor outside the domain whose ID it inherits.
+ * Returns the members that bring a VLAN ID into a domain: every member with its own ID, and one member for each ID that is
+ * inherited from an ancestor outside the domain.
  * @param {Pool[]} all The pools of the tenant.
  * @param {Pool} top The pool that gets the domain.
  * @param {Pool[]} members

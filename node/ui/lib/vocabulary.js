@@ -7,7 +7,10 @@ import { isSite } from "./pool-defaults.js";
 
 /** @typedef {(name: string) => Pool | undefined} PoolFinder */
 
-/** @type {Record<string, string>} The API's words in lower case, and the console's word for each. Both take the same article. */
+/**
+ * @type {Record<string, string>} Maps the API's words, in lower case, to the console's. Each pair takes the same article, "a" or
+ *   "an".
+ */
 const WORDS = {
   pool: "subnet",
   "child pool": "subnet",
@@ -33,7 +36,7 @@ const TOKEN = new RegExp(
 );
 
 /**
- * "site" or "subnet". A pool that is deleted or another tenant's counts as a subnet.
+ * Returns the console's noun for a pool: "site" or "subnet". A deleted pool, or another tenant's, counts as a subnet.
  * @param {Pool} [pool]
  */
 export function poolNoun(pool) {
@@ -41,7 +44,7 @@ export function poolNoun(pool) {
 }
 
 /**
- * "host", "block" or "reservation".
+ * Returns the console's noun for a claim: "host", "block" or "reservation".
  * @param {string} cidr
  * @param {string} [purpose]
  */
@@ -51,7 +54,7 @@ export function claimNoun(cidr, purpose) {
 }
 
 /**
- * One noun for several claims: "host" or "block" if it fits all of them, otherwise "item".
+ * Returns a common noun for several claims: "host" or "block" if it fits all of them, otherwise "item".
  * @param {{cidr: string}[]} claims
  */
 export function commonNoun(claims) {

@@ -17,8 +17,8 @@ export function zoomLength(view) {
 }
 
 /**
- * The prefix length of a cell. A view that would fit into one row, such as a /22 of four /24s, gets a whole row for
- * each of those instead.
+ * The prefix length of a cell in `view`. If the view would fit into one row, as the four /24s of a /22 would, the cells are
+ * smaller, so that each /24 gets a whole row.
  * @param {ip.Prefix} view
  */
 export function cellLength(view) {

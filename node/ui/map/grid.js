@@ -11,9 +11,11 @@ import { reservedFor } from "../lib/reserved.js";
 import { poolHref } from "../state/route.js";
 import { COLUMNS, lastOctet, rectangle, rectangles } from "./geometry.js";
 
-/** Even one used address in a huge cell must be visible. */
+/** The smallest share of a partly used cell that is drawn as filled, so that even one used address in a huge cell is visible. */
 const FILL_MIN = 0.14;
-/** A longer start of an IPv6 row's prefix would leave too little room for the cells. */
+/**
+ * Maximum length of the start that the labels of IPv6 rows share. A longer start is shown as "…:", to leave room for the cells.
+ */
 const SHARED_CHARACTERS_MAX = 21;
 
 /**
@@ -92,8 +94,8 @@ function rowLabelV4(first) {
 }
 
 /**
- * The prefix that a row stands for. The group to which the columns add is always written, even if it is zero.
- * The groups that all rows share are a span of their own, which a narrow map leaves out.
+ * Returns the label of an IPv6 row: the prefix that the row stands for. The address group to which the columns' offsets are added
+ * is always written, even if it is zero. The groups that all rows share are in a separate span, which a narrow map hides.
  * @param {ip.Prefix} first The row's first cell.
  * @param {ip.Prefix} view
  */
@@ -101,7 +103,7 @@ function rowLabelV6(first, view) {
   const length = Math.max(view.length, first.length - 4);
   const [from, to] = [Math.max(0, Math.ceil(length / 16) - 1), Math.ceil(first.length / 16)];
   const groups = ip.groups(first).slice(from);
-  // With ones in the remaining groups, only zeros of the shared groups are compressed.
+  // Fill the remaining groups with ones before formatting, so that `::` can only replace zeros in the shared groups.
   const shared = ip.address({ ...first, first: first.first | ((1n << BigInt(128 - 16 * from)) - 1n) });
   const head = shared.slice(0, 1 - 5 * groups.length);
   const tail = to === 8 || head.includes("::") ? groups.join(":") : `${groups.slice(0, to - from).join(":")}::`;
@@ -186,10 +188,11 @@ function drawClaims(grid, view) {
   return [...blocks].map(([block, cell]) => {
     const shape = rectangle(view, grid.prefixLength, ip.prefix(block));
     const name = cell.claim ?? reservedFor(cell) ?? "another tenant";
-    // The cells of an excluded range keep their addresses.
+    // Draw no shape over reserved single addresses, such as an excluded range, so that the cells still show their
+    // addresses.
     if (reservedFor(cell) !== undefined && grid.prefixLength === view.bits) return undefined;
     const size = shape.columns >= 4 && h("small", {}, block.slice(block.indexOf("/")));
-    // The name of a pool may take the upper half of a row.
+    // Put the name in the lower half of a one-row shape, because its pool's name may take the upper half.
     const isLow = shape.rows === 1 && grid.pools.some(({ name }) => name === cell.pool);
     return h(
       "span",

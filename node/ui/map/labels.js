@@ -1,10 +1,14 @@
-// Fits the labels of a grid, and keeps them apart. Their sizes depend on the font and the window, so they are measured.
+// Shortens the labels of a grid to fit, and hides labels that overlap. Their sizes depend on the font and the window,
+// so they are measured.
 
 import { shortLabels } from "../lib/short-labels.js";
 
 const ruler = /** @type {CanvasRenderingContext2D} */ (document.createElement("canvas").getContext("2d"));
 
-/** In order of precedence. The tooltip and the panel still name what has no room. */
+/**
+ * The selectors of the map's labels, the most important first. The tooltip and the panel still name an object whose label is
+ * hidden.
+ */
 const LABELS = [".selection > span", ".outline:not(.nested) > a", ".outline.nested > a", ".shape > span", ".cell > span"];
 
 /**

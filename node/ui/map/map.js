@@ -18,15 +18,15 @@ import { COLUMNS, cellLength, viewOf, zoomLength, zoomPath } from "./geometry.js
 import { describeCell, drawGrid } from "./grid.js";
 import { separateLabels, shortenLabels } from "./labels.js";
 
-/** A pool with more CIDRs than this shows the others as links. */
+/** Maximum number of a pool's CIDRs that are drawn as grids. Further CIDRs are shown as links. */
 const GRIDS_MAX = 4;
 
 /** @type {Record<string, number>} */
 const MOVES = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -COLUMNS, ArrowDown: COLUMNS };
 
-/** @type {string | undefined} The cell that had the focus last. It outlives a zoom into another pool. */
+/** @type {string | undefined} The CIDR of the cell that last had the focus. It is kept across a zoom into another pool. */
 let cursor;
-/** @type {string | undefined} The URL that a zoom leads to. Its grid takes over the focus. */
+/** @type {string | undefined} The URL of the zoom in progress. Once that view is drawn, its grid gets the focus. */
 let zoomingTo;
 
 /**
@@ -40,8 +40,8 @@ export function loadGrid(tenant, pool, view) {
 }
 
 /**
- * What the URL asks for. A view or selection outside the pool is dropped; a selection alone brings its own view.
- * If the selection is a range that is no prefix, `selected` is the prefix around it.
+ * Returns the views and the selection that the URL asks for. A view or selection outside the pool is ignored. A selection without
+ * a view gets a view that shows it. If the selection is a range that is not a prefix, `selected` is the prefix around it.
  * @param {Pool} pool
  * @param {Params} params
  */
@@ -110,7 +110,7 @@ export function createMap(tenant) {
       entered = undefined;
       if (isOfferingFreeBlock()) focusInspector();
     }
-    // On a phone, the panel of a new selection would otherwise cover it.
+    // Scroll a new selection into view, because on a phone its panel could cover it.
     const selection = canvas.querySelector(".selection");
     if (selection?.getAttribute("style") !== before) selection?.scrollIntoView({ block: "nearest" });
   }
@@ -119,7 +119,7 @@ export function createMap(tenant) {
     const { pool, grids, path, tops } = shown;
     /** @param {ip.Prefix} level */
     const link = (level) => h("a", { class: "address", href: poolHref(pool.name, { view: ip.cidr(level) }) }, ip.cidr(level));
-    // An IPv6 path can have 15 levels.
+    // Show only the first and the last two levels of a long zoom path. An IPv6 path can have 15 levels.
     const crumbs = (path.length > 4 ? [...path.slice(0, 1), ...path.slice(-2)] : path).map(link);
     crumbs.at(-1)?.setAttribute("aria-current", "true");
     const out = zoomOutHref();
@@ -140,7 +140,7 @@ export function createMap(tenant) {
     showTooltip(canvas.querySelector(".cell:focus-visible") ?? canvas.querySelector(".cell:hover"));
   }
 
-  /** One level up: a wider view of this pool, or the view of the parent that contains this pool. */
+  /** Returns the URL one zoom level up: a wider view of this pool, or the view of its parent that contains it. */
   function zoomOutHref() {
     const { pool, path, tops } = shown;
     const [wider, top] = [path.at(-2), tops[0]];
@@ -160,7 +160,8 @@ export function createMap(tenant) {
     if (target.length === target.bits) return;
     const from = location.hash;
     const pool = grid.pools.findLast(({ cidr }) => ip.contains(ip.prefix(cidr), target))?.name ?? shown.pool.name;
-    // The hosts of an IPv6 subnet are often seven octets down, with nothing to choose on the way.
+    // Keep zooming while only one cell is in use. The hosts of an IPv6 subnet are often seven octets down, with nothing
+    // to choose on the way.
     while (cell.state === "Mixed" && target.length >= 64 && target.length < 120) {
       const [only, other] = (await loadGrid(tenant, pool, target)).items.filter(({ state }) => state !== "Free");
       if (other || only?.state !== "Mixed") break;
@@ -188,10 +189,10 @@ export function createMap(tenant) {
    * Extends the selection to a cell.
    * @param {Grid} grid
    * @param {ip.Prefix} block
-   * @param {ip.Prefix} start Where it starts if nothing is selected.
+   * @param {ip.Prefix} start The cell at which the selection starts if nothing is selected yet.
    */
   function extendTo(grid, block, start) {
-    // The URL is ahead of the map while a key repeats.
+    // Read the selection from the URL, because the drawn map lags behind it while a key repeats.
     const range = parseRange(currentRoute().params.select ?? "");
     if (!range || !covers(between(ip.prefix(grid.cidr)), range)) origin = start;
     else if (!origin || !covers(range, between(origin))) origin = asPrefix(range) ?? ends(range)[0];
@@ -206,7 +207,8 @@ export function createMap(tenant) {
    */
   function activate(grid, cell, extend) {
     const [view, block] = [ip.prefix(grid.cidr), ip.prefix(cell.cidr)];
-    // The prefixes into which the API divides a reserved range mean nothing to the user.
+    // In a reserved range, select only the cell: the prefixes into which the API divides the range mean nothing to the
+    // user.
     const allocation = ip.prefix(cell.reserved_as ? cell.cidr : (cell.block ?? cell.cidr));
     if (extend) return extendTo(grid, block, block);
     origin = undefined;
@@ -281,13 +283,13 @@ export function createMap(tenant) {
   canvas.addEventListener("keydown", onKey);
   canvas.addEventListener("click", (event) => {
     const at = cellAt(event.target);
-    // The second click of a double click may already hit the next view.
+    // Do not treat the second click of a double click as a new click, because it may already hit the zoomed view.
     if (at && event.detail < 2) activate(at.grid, at.cell, event.shiftKey);
     else if (at && at.cell.state !== "Mixed" && anchor(at.grid)) zoomIn(at.grid, at.cell).catch(report);
   });
   canvas.addEventListener("pointerdown", (event) => {
     const at = cellAt(event.target);
-    // A finger scrolls the page.
+    // Only the mouse drags a selection, because a finger must scroll the page.
     if (!at || event.pointerType !== "mouse" || event.button !== 0) return;
     drag = { from: ip.prefix(at.cell.cidr), grid: at.grid };
     const done = new AbortController();
@@ -323,7 +325,8 @@ export function createMap(tenant) {
 }
 
 /**
- * What is selected from one cell to another: exactly those addresses, or the prefix around larger cells.
+ * Returns the range that is selected from one cell to another. If the cells are single addresses, it has exactly the addresses
+ * between them. For larger cells, it is the prefix around both.
  * @param {ip.Prefix} from
  * @param {ip.Prefix} to
  */

@@ -1,4 +1,5 @@
-// Draws the preview of a change of the plan as two maps of the same addresses: before and after.
+// Draws the preview of a change of the address plan, such as a split, as two maps of the same addresses: before and
+// after.
 
 /** @import {PlanChange, PlanPool} from "../types.js" */
 

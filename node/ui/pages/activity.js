@@ -26,7 +26,7 @@ export function activityPage({ tenant }, signal) {
   let actors = new Map();
   /** @type {Awaited<ReturnType<typeof findEdits>>} */
   let edits = new Map();
-  /** @type {{before?: string, changes?: Change[]}} An older page, which never changes. */
+  /** @type {{before?: string, changes?: Change[]}} The cached page of older changes, which never needs to be read again. */
   let older = {};
 
   /** @param {Route} route */

@@ -14,14 +14,17 @@ import { columnMenu } from "../widgets/column-menu.js";
 import { badge, blockLink, chips, freeSubnets, poolLink, stateOf, time } from "../widgets/parts.js";
 import { rangeButtons, reservedHostButton } from "../widgets/reserved.js";
 
-/** @typedef {{heading: string, cell: (row: ClaimRow) => Content, label?: string}} Column `label` is the key that it shows. */
+/**
+ * @typedef {{heading: string, cell: (row: ClaimRow) => Content, label?: string}} Column In a label's column, `label` is the
+ *   label's key.
+ */
 
-/** The id of any other label's column is this prefix and the label's key. */
+/** The prefix of the ID of a label's column, as in `label:rack`. Only the columns `dns-name` and `mac` do not have it. */
 const LABEL = "label:";
 
 /**
  * @param {string} tenant
- * @param {() => Pool} pool As it is now.
+ * @param {() => Pool} pool Returns the pool's current state.
  */
 export function claimColumns(tenant, pool) {
   const storageKey = `ipamd.columns.${tenant}`;
@@ -76,7 +79,8 @@ export function claimColumns(tenant, pool) {
   /** @param {string[]} ids */
   function choose(ids) {
     chosen = [...fixed.keys(), ...new Set(ids.filter((id) => id.startsWith(LABEL)))].filter((id) => ids.includes(id));
-    // The block is always shown. Naming it keeps an empty choice apart from no choice.
+    // Always list the column `block`, which cannot be hidden, so that choosing no columns differs from having made no
+    // choice.
     const columns = ["block", ...chosen].join(",");
     localStorage.setItem(storageKey, columns);
     replace(hrefWith({ columns }));
@@ -90,13 +94,13 @@ export function claimColumns(tenant, pool) {
 
   return {
     menu: menu.element,
-    /** @param {string | undefined} columns The parameter of the URL. */
+    /** @param {string | undefined} columns The URL's parameter `columns`. */
     update(columns) {
       const ids = (columns ?? localStorage.getItem(storageKey) ?? usual).split(",");
       chosen = ids.filter((id) => fixed.has(id) || id.startsWith(LABEL));
     },
     /**
-     * The chosen columns. The menu also offers the labels of these rows.
+     * Returns the chosen columns, and updates the menu so that it also offers the labels of `rows`.
      * @param {ClaimRow[]} rows
      * @returns {Column[]}
      */

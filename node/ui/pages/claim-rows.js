@@ -1,5 +1,5 @@
-// Reads the rows of a pool's Addresses tab. They are allocations rather than claims, since those are indexed by pool and
-// come in address order. Notes and labels are added from the claims.
+// Reads the rows of a pool's Addresses tab. The rows are allocations rather than claims, because allocations are
+// indexed by pool and come in address order. Notes and labels are added from the claims.
 
 /** @import {PoolRange} from "../lib/range.js" */
 /** @import {Params} from "../state/route.js" */
@@ -12,7 +12,8 @@ import { rangeOfBlock, rangeText } from "../lib/range.js";
 import { get, list, problemOf, tenantPath } from "../state/api.js";
 
 /**
- * @typedef {object} Snapshot A claim at one revision. It is never modified, so it can fence a write.
+ * @typedef {object} Snapshot A claim at one revision. It is never modified, so a write that names its revision is refused if the
+ *   claim has changed since.
  * @property {string} name
  * @property {string} cidr
  * @property {string} [poolName] Absent if the pool is another tenant's.
@@ -26,20 +27,23 @@ import { get, list, problemOf, tenantPath } from "../state/api.js";
  */
 
 /**
- * @typedef {Allocation & {snapshot?: Snapshot, entry?: PoolRange}} ClaimRow Only the tenant's own, unreleased claims get a
- *   snapshot. A row with an `entry` stands for that whole range.
+ * @typedef {Allocation & {snapshot?: Snapshot, entry?: PoolRange}} ClaimRow A row of the Addresses tab. Only the tenant's own,
+ *   unreleased claims get a snapshot. A row with an `entry` stands for that whole range.
  */
 
-/** Most requests about claims take one each, and the browser has few connections. */
+/**
+ * Maximum number of requests that a table or bulk action sends at once. Most need one request per claim, and a browser opens only
+ * a few connections to a server.
+ */
 export const PARALLEL_REQUESTS = 3;
 const PAGE_MAX = 1000;
-/** The API has no filter for names, so the console searches this many rows for each page. */
+/** Maximum number of rows that the console searches to fill one page. It filters by name itself, because the API cannot. */
 const SEARCHED_MAX = 10_000;
 
 /**
  * @param {string} tenant
  * @param {string} pool
- * @param {() => PoolRange[]} ranges Those that the pool has now.
+ * @param {() => PoolRange[]} ranges Returns the pool's current DHCP ranges, exclusions and former addresses.
  */
 export function claimRows(tenant, pool, ranges) {
   /** @type {Map<number, Snapshot | undefined>} The claims on screen, by generation. */
@@ -74,7 +78,8 @@ export function claimRows(tenant, pool, ranges) {
     do {
       let page = await read(size);
       const surplus = wanted(page.items)[limit - items.length];
-      // Reading again, up to the first match that does not fit, gives a page token for that place.
+      // If there are more matches than fit, read again up to the first extra match, to get a page token for that
+      // position.
       if (surplus) page = await read(page.items.indexOf(surplus));
       const found = wanted(page.items);
       items.push(...found);
@@ -96,7 +101,7 @@ export function claimRows(tenant, pool, ranges) {
       const snapshot = snapshotOf(await get(tenantPath(tenant, "claims", row.claim ?? "")));
       if (snapshot.generation === row.generation) row.snapshot = snapshot;
     } catch (error) {
-      // The claim was released after the list was read.
+      // Ignore a 404, which means that the claim was released after the list was read.
       if (problemOf(error).status !== 404) throw error;
     }
   }
@@ -116,7 +121,7 @@ export function claimRows(tenant, pool, ranges) {
   }
 
   /**
-   * Reads all claims that may match, and returns a function that adds its snapshot to a row.
+   * Reads all claims that may match the filters. Returns a function that gives a row the snapshot of its claim.
    * @param {Params} filters
    * @returns {Promise<(row: ClaimRow) => ClaimRow>}
    */

@@ -13,7 +13,7 @@ import { badge, stats, table } from "../widgets/parts.js";
 
 /** A member that is more log entries behind than this gets a warning. */
 const LAG_MAX = 1000;
-// The same limits as in `ipamctl cluster status` and the alerts.
+// The limits for backup warnings, which are the same as in `ipamctl cluster status` and in the alerts.
 const BACKUP_AGE_MS_MAX = 26 * 3_600_000;
 const BACKUP_LAG_MS_MAX = 60_000;
 const BACKUP_RETIRED_MS = 7 * 86_400_000;
@@ -124,7 +124,7 @@ function nodeWarnings() {
   /** @param {string} text */
   const sentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1).replace(/\.?$/, ".")}`;
   const advice = "Writes need a majority of the voters. Start the nodes that are down, or restore the network between them.";
-  // The node's own warnings include their remedy.
+  // Add no advice to the node's own warnings, because their text includes the remedy.
   return [
     ...health.reasons.map((reason) => /** @type {Warning} */ (["bad", sentence(reason), reason.includes("no leader") && advice])),
     ...health.warnings.map((warning) => /** @type {Warning} */ (["warning", "This node reports a warning.", sentence(warning)])),

@@ -13,7 +13,7 @@ import { vlanOfHost } from "../state/hosts.js";
 import { ancestors, parentOf, pools, siteOf } from "../state/pools.js";
 
 const RELEASED_MAX = 50_000;
-/** The columns that a table has even if they are empty. Its label columns follow them, and then the other fields in use. */
+/** The columns that an exported table has even if they are empty. The label columns follow, and then the other fields in use. */
 const MAIN_COLUMNS = {
   pool: "cidrs name parent space vlan vlanDomain vlanRanges gateway dhcpRanges exclude used free full owner description",
   claim: "cidr name label:dns-name label:mac pool site space vlan purpose owner description",
@@ -22,7 +22,7 @@ const MAIN_COLUMNS = {
 const TEXT_FIELD = /^label:(?!mac$)|^(name|parent|pool|space|owner|description|vlanDomain|vlanRanges)$/;
 
 /**
- * The table of some pools. It includes the sites around them, which an import into another tenant needs.
+ * Returns the CSV table of `subnets`. It includes the sites around them, which an import into another tenant needs.
  * @param {Pool[]} subnets
  * @returns {ExportedFile}
  */
@@ -56,10 +56,11 @@ export function hostsSheet(hosts) {
 }
 
 /**
- * The table of some pools, and below it that of their claims. The released claims come last: their addresses are not free yet.
+ * Returns a CSV file with the table of `subnets`, and below it the table of their claims. Released claims are included, last,
+ * because their addresses are not free yet.
  * @param {string} tenant
  * @param {Pool[]} subnets
- * @param {Claim[]} hosts Those of other pools are left out.
+ * @param {Claim[]} hosts Hosts that are not in `subnets` are left out.
  * @returns {Promise<ExportedFile>}
  */
 export async function siteSheet(tenant, subnets, hosts) {

@@ -14,7 +14,7 @@ import { button, checkbox } from "../widgets/parts.js";
  */
 export function historySelection(tenant, redraw) {
   const bar = h("div", { class: "selection-bar", role: "group", "aria-label": "Selected rows" });
-  /** @type {Map<number, Target>} By generation, since a name can be released many times. */
+  /** @type {Map<number, Target>} The selected claims, keyed by generation, because a name can be released many times. */
   const selected = new Map();
   const clear = () => deselect([...selected.values()]);
   const restore = () => restoreClaims(tenant, [...selected.values()], (settled) => deselect(settled.map(({ target }) => target)));

@@ -26,7 +26,9 @@ import { snapshotOf } from "./claim-rows.js";
 import { hostsSheet } from "./exports.js";
 import { siteScope } from "./site-scope.js";
 
-/** A list that took more requests is read again only on demand. */
+/**
+ * The list of hosts is updated live only if reading it took at most this many requests. A longer list is read again on demand.
+ */
 const LIVE_REQUESTS_MAX = 5;
 
 /** @type {Column<Host>[]} */
@@ -55,7 +57,7 @@ const COLUMNS = [
   NOTE,
 ];
 
-/** @type {WeakMap<Host, Snapshot>} The selection compares snapshots by identity. */
+/** @type {WeakMap<Host, Snapshot>} Caches each host's snapshot, because the selection compares snapshots by identity. */
 const snapshots = new WeakMap();
 
 /**
@@ -72,7 +74,8 @@ export function hostsTable(tenant, site) {
   let shown = { key: "", requests: 0 };
 
   /**
-   * The hosts in some pools. Sorting and filtering do not read them again.
+   * Returns the hosts in and below the pools `tops`, or in the whole tenant. The result is cached, so sorting and filtering do
+   * not read the hosts again.
    * @param {Pool[] | undefined} tops
    * @returns {Promise<Reading>}
    */
@@ -154,7 +157,7 @@ export function hostsTable(tenant, site) {
         claimActions(tenant, {
           ...selected,
           onSettled(jobs) {
-            // Even a long list shows the user's own changes.
+            // Drop the cache, so that even a list that is too long for live updates shows the user's own changes.
             cached = undefined;
             selected.onSettled(jobs);
           },

@@ -20,7 +20,7 @@ import { href, poolHref } from "../state/route.js";
 import { hasRole, limitedRoles, roleIn } from "../state/session.js";
 import { button, cidrSummary, meter, notice, poolLink, remaining, stats, table } from "../widgets/parts.js";
 
-/** Each card costs a request. The tree lists all pools. */
+/** Maximum number of top-level pools that get a card, because each card costs a request. The tree still lists all pools. */
 const CARDS_MAX = 12;
 
 /** @param {Route} route */
@@ -106,7 +106,8 @@ function addressesInUse(total, family) {
 }
 
 /**
- * The quota counts one address as a whole /64. The pools show whether all of its units are single addresses.
+ * Returns the figure and caption for a tenant's IPv6 use. `units` comes from the quota, which counts even a single address as a
+ * whole /64. The caption says "addresses" only if the pools show that every unit is one address.
  * @param {number} units
  * @returns {[string, string]}
  */
@@ -114,7 +115,7 @@ function ipv6InUse(units) {
   let addresses = 0n;
   for (const { parent, status } of descendants().filter(({ status }) => status.family === "IPv6")) {
     const { allocated, released, total } = status.capacity;
-    // The parent counts this pool's block as allocated.
+    // Subtract a child pool's size, because its parent counts the whole block as allocated.
     addresses += BigInt(allocated) + BigInt(released) - (typeof parent === "string" ? BigInt(total) : 0n);
   }
   if (units === 0 || addresses === BigInt(units)) return addressesInUse(units, "IPv6");
@@ -128,7 +129,7 @@ function nearlyFullLink() {
 }
 
 /**
- * The pool's first CIDR in as many cells as possible. A thumbnail has no axes, so it need not follow octets.
+ * Loads a pool's first CIDR in up to 256 cells. A thumbnail has no axes, so its cells need not end at octet boundaries.
  * @param {string} tenant
  * @param {Pool} pool
  */

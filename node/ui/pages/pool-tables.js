@@ -92,7 +92,7 @@ export function claimsTable(tenant, pool) {
     csv: () => ({
       cidr: (row) => (row.entry ? rangeText(row.entry.range) : row.cidr),
       name: (row) => row.claim ?? row.child,
-      // `ipamctl import` reads these words.
+      // Export the states as "Child pool" and "Allocated", because `ipamctl import` reads these words.
       state: (row) => (row.purpose === "Child" ? "Child pool" : stateOf(row)[0].replace("Assigned", "Allocated")),
       owner: (row) => row.owner,
       description: (row) =>
@@ -134,7 +134,7 @@ export function freeTable(tenant, { name: pool, status }) {
     file: `${tenant}-${pool}-free`,
     empty: "There are no free blocks",
     filters: [{ name: "prefixLength", label: "Size", options: [["", "Any, largest first"], ...sizes] }],
-    // This list has no page tokens, so a page is an offset.
+    // The API has no page tokens for free blocks, so an offset serves as the token.
     load: async ({ prefixLength }, page, rows) => {
       const offset = Number(page ?? 0);
       const limit = Math.min(FREE_BLOCKS_MAX, offset + rows + 1);

@@ -134,7 +134,8 @@ function addHostAtSelection(tenant, pool) {
 }
 
 /**
- * The buttons for daily work, and a menu with the rest. The menu is not patched, so it stays open during live updates.
+ * Creates a pool's buttons for common actions, and a menu with the other actions. The menu is not redrawn with `patch`, so it
+ * stays open during live updates.
  * @param {string} tenant
  */
 function createActions(tenant) {

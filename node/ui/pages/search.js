@@ -35,9 +35,12 @@ import {
 import { createDayForm, pastHolders } from "../widgets/past-holders.js";
 import { changeName, historyReach } from "../widgets/values.js";
 
-/** A text search reads the whole tenant, and a date the whole history, so live updates repeat them at most this often. */
+/**
+ * The shortest interval at which live updates repeat a search. A text search reads the whole tenant, and a lookup at a date reads
+ * the whole history.
+ */
 const REPEAT_MS = 10_000;
-/** Maximum number of hits that the console reads for a query whose hits it narrows. */
+/** Maximum number of hits that the console reads for a query if it has to filter the hits itself. */
 const NARROWED_MAX = 10_000;
 const TOO_MANY = `Only the first ${count(NARROWED_MAX)} candidates were checked. Add a word, or use the filter on Subnets or Hosts.`;
 
@@ -100,7 +103,7 @@ export function searchPage({ tenant }) {
 }
 
 /**
- * One page of hits. If the console narrows the hits, a page token is an offset.
+ * Returns one page of search hits. If the console has to filter the hits itself, the page token is an offset.
  * @param {string} tenant
  * @param {string} query
  * @param {true | undefined} history

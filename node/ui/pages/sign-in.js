@@ -1,4 +1,5 @@
-// Signs the user in, with a provider or a token: as a page at first, and in a dialog if a session ends over unsaved work.
+// Signs the user in, with single sign-on or a token. The form is a page at first, and a dialog if a session expires
+// while there is unsaved work.
 
 /** @import {Content} from "../lib/dom.js" */
 /** @import {Provider} from "../state/oidc.js" */
@@ -11,7 +12,10 @@ import { loadProviders, redirectToProvider, signInWithPopup } from "../state/oid
 import { signOut } from "../state/session.js";
 import { button, facts } from "../widgets/parts.js";
 
-/** @typedef {Problem & {issuer?: string, subject?: string, subjectClaim?: string, groups?: string[]}} Refusal With a subject if only a binding is missing. */
+/**
+ * @typedef {Problem & {issuer?: string, subject?: string, subjectClaim?: string, groups?: string[]}} Refusal A refused sign-in.
+ *   It has a `subject` if the token is valid, but no binding gives it a role.
+ */
 
 /**
  * Shows the sign-in page, and resolves once the stored token is valid.
@@ -54,7 +58,8 @@ export function signInAgain(problem) {
 /**
  * @param {string} title
  * @param {Problem | undefined} initial
- * @param {(provider: Provider) => Promise<string | void>} signInWith Gives the ID token, unless it leaves the page.
+ * @param {(provider: Provider) => Promise<string | void>} signInWith Signs in at a provider. Returns the ID token, unless it
+ *   redirects the page.
  * @param {() => void} done
  */
 function signInForm(title, initial, signInWith, done) {
@@ -79,10 +84,10 @@ function signInForm(title, initial, signInWith, done) {
 
   /**
    * @param {Refusal} refusal
-   * @param {string | null | void} refused The token.
+   * @param {string | null | void} refused The token that was refused.
    */
   function show(refusal, refused) {
-    // The same token works once an administrator has created a binding.
+    // Keep a token that only lacks a role: it will work once an administrator has created a binding.
     if (refusal.subject && refused) token.set(refused);
     const retry = button("Check again", () => tryToken(async () => refused ?? ""));
     patch(outcome, refusal.subject ? noRole(refusal, retry) : h("p", { class: "callout bad" }, refusal.detail));
@@ -93,7 +98,7 @@ function signInForm(title, initial, signInWith, done) {
     event.preventDefault();
     input.select();
     tryToken(async () => {
-      // Other characters cannot be sent in a header.
+      // Accept only printable ASCII, because the token is sent in an HTTP header.
       if (/^[!-~]+$/.test(input.value.trim())) return input.value.trim();
       throw new ApiError({ status: 401, code: "invalid_field", detail: "A token has only ASCII characters and no spaces." });
     });
@@ -106,7 +111,7 @@ function signInForm(title, initial, signInWith, done) {
       all = await loadProviders().catch((error) => (isTemporary(problemOf(error)) ? sleep(1000).then(() => undefined) : []));
     }
     const buttons = all.map(({ issuer }) => {
-      // The node may have reached the provider since the page was loaded.
+      // Load the providers again, because the node may have reached this provider since the page was loaded.
       const start = async () => {
         const provider = (await loadProviders()).find((it) => it.issuer === issuer);
         return provider ? signInWith(provider) : location.reload();

@@ -38,7 +38,8 @@ export function siteScope(tenant, fixed) {
         .filter(Boolean)
         .join("-"),
     /**
-     * The outermost pools, which an alias may have several of, and those with all pools inside them.
+     * Returns the pools that the table covers. `tops` are the outermost pools, of which an alias may have several, or undefined
+     * for the whole tenant. `members` also has all pools inside them.
      * @param {Params} params
      */
     resolve({ site, subnet, vrf }) {
@@ -57,7 +58,7 @@ export function siteScope(tenant, fixed) {
 }
 
 /**
- * Whether a table lacks some rows of its site.
+ * Whether the filters hide some rows of the table's site.
  * @param {Params} params
  */
 function isFiltered({ text, show }) {

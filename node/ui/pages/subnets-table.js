@@ -41,7 +41,7 @@ const SHOWN = [
   ["full", "Nearly full"],
 ];
 
-/** @type {WeakMap<Pool, Target>} The selection compares snapshots by identity. */
+/** @type {WeakMap<Pool, Target>} Caches each pool's snapshot, because the selection compares snapshots by identity. */
 const snapshots = new WeakMap();
 
 /**
@@ -132,7 +132,8 @@ function usedCell(pool) {
 }
 
 /**
- * A divided site is not short of addresses, so it is sorted after the subnets.
+ * Returns the sort key of the column Full. A site that is only divided into subnets is not short of addresses, so it has no key
+ * and sorts after the subnets.
  * @param {Pool} pool
  */
 function shortage(pool) {

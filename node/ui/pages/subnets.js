@@ -66,7 +66,7 @@ function tablePage(tenant, title, table, buttons) {
     const offered = buttons(params);
     patch(actions, pools.byName.size > 0 && offered);
     await table.update(params);
-    // A tenant without pools may have hosts in another tenant's.
+    // Check the table too, because a tenant without pools may have hosts in another tenant's shared pool.
     const isNew = pools.byName.size === 0 && table.isEmpty();
     const advice = h("p", {}, offered ? FIRST_STEP : "Ask an operator of this tenant to add a subnet.");
     table.element.hidden = isNew;

@@ -23,7 +23,8 @@ export async function findActors(tenant, changes) {
     // Without access control there are no actors, only client addresses.
     for (const { revision, actor, source } of audit.items) actors.set(revision, actor ? actorName(actor) : source);
   } else if (session.identity?.accessControl) {
-    // The audit log needs a role for all tenants. The tenant's history has the actors of claims and releases.
+    // The user cannot read the audit log, which needs a role for all tenants. Use the tenant's history, which has the
+    // actors of claims and releases.
     for (const { revision, cidr, name } of changes) {
       if (!cidr || actors.has(revision)) continue;
       /** @type {Holding[]} */

@@ -132,7 +132,7 @@ export function refused(problem) {
 export async function decode(response) {
   const body = await response.json().catch(() => undefined);
   if (response.ok && body) return body;
-  // Anything but a problem document comes from a proxy or a broken connection.
+  // A body that is not a problem document comes from a proxy or a broken connection, so report the node as unreachable.
   throw body?.code ? refused(body) : unreachable();
 }
 
@@ -167,7 +167,7 @@ export async function list(path, query, limit, onProgress) {
 }
 
 /**
- * Any thrown value as a problem.
+ * Converts any thrown value to a `Problem`.
  * @param {unknown} error
  * @returns {Problem}
  */

@@ -1,7 +1,7 @@
-// Finds the other address family of a host or a subnet. The API links neither.
+// Finds the counterpart of a host or subnet in the other address family. The API does not record these links.
 //
-// A dual-stack host is two claims with the same owner, DNS name and MAC address. As in `ipamctl import`, the first has the
-// host's name and the second that name with its address appended.
+// A dual-stack host is two claims with the same owner, DNS name and MAC address. As in `ipamctl import`, the first
+// claim has the host's name, and the second has that name with its address appended.
 
 /** @import {Claim, Labels, Page, Pool, PoolRef, SearchHit} from "../types.js" */
 
@@ -14,11 +14,15 @@ const HITS_MAX = 1000;
 const ADDRESSES_MAX = 8;
 const FAMILY_SUFFIX = /[-_.]?(ip)?v[46]$/i;
 
-/** A search reads the whole tenant, so it is repeated only if the claim or a pool of the other family has changed. */
+/**
+ * Caches the last search for a host's other claims. A search reads the whole tenant, so it is repeated only if the claim or a
+ * pool of the other family has changed.
+ */
 let searched = { key: "", names: /** @type {string[]} */ ([]) };
 
 /**
- * A claim's name without an appended address, which a move may have outdated.
+ * Returns a claim's name without an appended address. Any address is removed, because the claim may have moved since it was
+ * named.
  * @param {string} name
  */
 export function hostName(name) {
@@ -27,7 +31,7 @@ export function hostName(name) {
 }
 
 /**
- * The name of a host's further claim.
+ * The name of a host's additional claim: the host's name with the address appended, such as `web-2001:db8::5`.
  * @param {string} host
  * @param {string} cidr
  */
@@ -55,7 +59,7 @@ function isAddress(cidr) {
  * @returns {Promise<Claim[]>}
  */
 export async function otherClaims(tenant, claim) {
-  // A pod's claims have nothing in common that a search could find.
+  // Skip the CNI plugin's claims, because a pod's claims have nothing in common that a search could find.
   const pool = claim && isHost(claim) && claim.status.manager !== "CNI" && poolOf(claim.status.pool);
   const sources = pool ? otherFamily(pool) : [];
   if (!claim || sources.length === 0) return [];
@@ -99,8 +103,8 @@ function identity({ name, owner, labels }) {
 }
 
 /**
- * The DNS names decide if both claims have one, and then the MAC addresses. A name such as "printer" may be that of many
- * hosts, so it comes last, and only with the same owner.
+ * Whether two claims belong to the same host. Their DNS names decide if both have one, and otherwise their MAC addresses. Only
+ * then do the names count, and only with the same owner, because many hosts may be named "printer".
  * @param {Named} claim
  * @param {Named} candidate
  */
@@ -112,7 +116,7 @@ function isSameHost(claim, candidate) {
 }
 
 /**
- * The pool, unless it is another tenant's.
+ * Returns the pool that a reference names, or undefined if it is another tenant's.
  * @param {PoolRef} [pool]
  */
 export function poolOf(pool) {
@@ -131,8 +135,8 @@ export function otherFamily({ status: { family, space } }) {
 }
 
 /**
- * The subnet of the other family on the same link. Each of the two must be the other's only best match, because every site may
- * have a VLAN 10.
+ * Returns the subnet of the other address family that is on the same link as `pool`. Each subnet must be the other's only best
+ * match, because every site may have a VLAN 10.
  * @param {Pool} pool
  */
 export function matchingSubnet(pool) {
@@ -172,13 +176,13 @@ function likeness(one, other) {
   const domain = agree(({ status }) => status.vlanDomain);
   const parent = agree((pool) => stem(parentOf(pool)));
   if (vlan === false || site === false || !(vlan || name)) return 0;
-  // Equal numbers in different domains are different VLANs.
+  // The same VLAN ID in different domains is a different VLAN, so it is no match without other evidence.
   if (domain === false && !(name || site || parent)) return 0;
   return (vlan ? 2 : 0) + (domain || site || parent ? 1 : 0) + (name ? 4 : 0);
 }
 
 /**
- * A pool's name without a family, as in "lan-v6", or the CIDR that an import appends.
+ * A pool's name without a family suffix, as in "lan-v6", and without the CIDR that an import appends.
  * @param {Pool} [pool]
  */
 function stem(pool) {

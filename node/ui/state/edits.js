@@ -1,4 +1,5 @@
-// Finds out what an edit changed. A watch event cannot say: it has its object as it is when the event is read.
+// Finds out what an edit changed. A watch event does not say, because it carries the object as it is when the event is
+// read.
 
 /** @import {LoggedChange} from "../types.js" */
 /** @import {Change} from "./events.js" */

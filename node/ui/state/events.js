@@ -5,7 +5,10 @@
 import { ApiError, decode, open, tenantPath } from "./api.js";
 
 /** @typedef {{revision: number, ordinal: number}} Position */
-/** @typedef {Position & {data: string}} RawEvent Not parsed yet, since under load most events are never shown. */
+/**
+ * @typedef {Position & {data: string}} RawEvent An event whose JSON is not parsed yet, because under load most events are never
+ *   shown.
+ */
 
 /**
  * @typedef {object} Change
@@ -20,9 +23,9 @@ import { ApiError, decode, open, tenantPath } from "./api.js";
  * @property {Change} [from] For a rename or move: the release of the old name or block.
  */
 
-/** A replay has no end marker, so it is complete when the stream has been silent for this long. */
+/** How long the stream must be silent for a replay to count as complete. A replay has no end marker. */
 const REPLAY_SILENCE_MS = 400;
-/** The server sends a bookmark after 10 s without events, so a longer silence means a dead connection. */
+/** How long a watch may be silent before its connection counts as dead. The server sends a bookmark after 10 s without events. */
 const STREAM_SILENCE_MS = 25_000;
 
 /**
@@ -42,7 +45,7 @@ export async function* watch(tenant, fromRevision, signal, silenceMs = STREAM_SI
     const response = await open({ path, query: { fromRevision }, signal: AbortSignal.any([signal, done.signal]) });
     if (!response.ok || !response.body) return await decode(response);
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-    // A slow node or network gets more time.
+    // Allow a longer silence if the response was slow, so that a slow node or network gets more time.
     const patienceMs = silenceMs + 2 * (performance.now() - started);
     let rest = "";
     for (;;) {
@@ -61,7 +64,7 @@ export async function* watch(tenant, fromRevision, signal, silenceMs = STREAM_SI
 }
 
 /**
- * Bookmarks and comments have no ordinal, and are dropped.
+ * Parses one server-sent message into an event. Bookmarks and comments have no ordinal, and give an empty list.
  * @param {string} message
  * @returns {RawEvent[]}
  */
@@ -130,7 +133,7 @@ export function parseEvent({ revision, ordinal, data }) {
 }
 
 /**
- * Joins the events of each rename or move into one change. They are a release and an allocation in one revision.
+ * Joins the two events of each rename or move, a release and an allocation in the same revision, into one change.
  * @param {Change[]} changes Newest first.
  * @returns {Change[]}
  */
@@ -139,7 +142,7 @@ export function joinRelocations(changes) {
     const parts = events.filter(({ partOf }) => partOf === "rename" || partOf === "move");
     const [from, to] = ["released", "allocated"].map((wanted) => parts.find(({ type }) => type === wanted));
     if (!from || !to) return events;
-    // Renaming a claim that is in use also confirms it.
+    // Drop the `confirmed` event too, which the rename of a claim that is in use also causes.
     return [{ ...to, from }, ...events.filter((event) => !parts.includes(event) && event.type !== "confirmed")];
   });
 }

@@ -18,7 +18,7 @@ export const health = {
   warnings: [],
   /** The revision of the node's state. */
   revision: 0,
-  /** @type {Cluster | undefined} The last known status. Reading it takes a role for all tenants. */
+  /** @type {Cluster | undefined} The cluster's last known status. Reading it needs a role for all tenants. */
   cluster: undefined,
 };
 
@@ -48,13 +48,15 @@ async function check() {
     health.state = "away";
     return;
   }
-  // Either request shows whether the token is still valid.
+  // Without a role for all tenants, call `whoami` instead, because either request shows whether the token is still
+  // valid.
   const path = hasRole("viewer") ? "v1/cluster" : "v1/whoami";
   try {
     const answer = await decode(await open({ path, signal }));
     health.cluster = answer.members ? answer : undefined;
   } catch (error) {
-    // The user has lost the role for all tenants. Any other failure shows in the next check.
+    // A 403 means that the user has lost the role for all tenants, so reload the session. Any other failure shows in
+    // the next check.
     if (problemOf(error).status === 403) await loadSession().catch(problemOf);
   }
 }

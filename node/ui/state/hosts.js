@@ -10,9 +10,12 @@ import { get, tenantPath } from "./api.js";
 import { pools } from "./pools.js";
 
 /** @typedef {Claim & ReturnType<typeof splitLabels> & {block: Prefix, poolName: string}} Host */
-/** @typedef {{hosts: Host[], requests: number, missing?: string}} Reading `missing` says why it is incomplete. */
+/**
+ * @typedef {{hosts: Host[], requests: number, missing?: string}} Reading The result of `readHosts`. `missing` says why the list
+ *   is incomplete.
+ */
 
-/** These labels have columns of their own. */
+/** The labels that have fixed columns in the table of hosts. */
 export const HOST_LABELS = ["dns-name", "mac"];
 const HOSTS_MAX = 50_000;
 const TOO_MANY = `Only ${count(HOSTS_MAX)} hosts are read. Choose a smaller site, or use ipamctl export.`;
@@ -36,7 +39,8 @@ export async function readHosts(tenant, tops, onProgress) {
       onProgress?.(hosts.length);
       /** @type {Page<Claim>} */
       const page = await get(tenantPath(tenant, "claims"), { ...query, pageToken, limit: 1000 });
-      // A pool that another tenant shares may have the same addresses as a site.
+      // When reading a site, drop the claims in other tenants' shared pools, which may have the same addresses as the
+      // site.
       hosts.push(...page.items.filter(({ status }) => !tops || typeof status.pool === "string").map(toHost));
       pageToken = page.nextPageToken;
       requests++;
@@ -56,7 +60,8 @@ function toHost(claim) {
 }
 
 /**
- * A host has no event when its subnet's VLAN changes, so its own status counts only in another tenant's pool.
+ * Returns a host's VLAN from its pool, because no event updates a host when its subnet's VLAN changes. The host's own status is
+ * used only if the pool is another tenant's.
  * @param {Pick<Host, "poolName" | "status">} host
  */
 export function vlanOfHost({ poolName, status }) {

@@ -36,7 +36,7 @@ export function changed() {
 }
 
 /**
- * Follows a tenant, in place of the one before.
+ * Follows a tenant's changes, and stops following the previous tenant.
  * @param {string} tenant
  */
 export async function follow(tenant) {
@@ -60,7 +60,8 @@ export async function follow(tenant) {
       }
       await withWatchSlot(() => stream(tenant, seen, signal));
     } catch (error) {
-      // The page and the banner show the cause. A refusal, such as an unknown tenant, is retried less often.
+      // Do not report the error here: the page and the banner show its cause. After a refusal, such as an unknown
+      // tenant, wait longer.
       if (!isTemporary(problemOf(error))) await sleep(10_000);
     }
     await sleep(1000);

@@ -8,7 +8,10 @@ import { ApiError, decode, root, send, token } from "./api.js";
 /** @typedef {Registration & {state: string, nonce: string, verifier: string, hash: string}} Attempt */
 
 const ATTEMPT_KEY = "ipamd.sign-in";
-/** Marks the state of a sign-in in a second window, which passes the provider's response on to the tab that opened it. */
+/**
+ * The prefix of the `state` parameter for a sign-in in a popup window. The popup passes the provider's response on to the tab
+ * that opened it.
+ */
 const POPUP_PREFIX = "popup.";
 const CHANNEL = "ipamd.sign-in";
 const REDIRECT_URI = new URL("ui/", root).href;
@@ -16,12 +19,12 @@ const REDIRECT_URI = new URL("ui/", root).href;
 /** @returns {Promise<Provider[]>} */
 export async function loadProviders() {
   const response = await send({ path: "v1/sign-in" });
-  // During an upgrade, the node may be older than this page.
+  // A 404 means no providers: during an upgrade, the node may be older than this page.
   return response.status === 404 ? [] : (await decode(response)).providers;
 }
 
 /**
- * Leaves the page for the provider's, which returns to `takeResponse`.
+ * Redirects to the provider's sign-in page. When the provider redirects back, `takeResponse` handles its response.
  * @param {Provider} provider
  */
 export async function redirectToProvider(provider) {
@@ -38,7 +41,8 @@ export async function redirectToProvider(provider) {
 export async function signInWithPopup(provider) {
   const { attempt, url } = await begin(provider, POPUP_PREFIX);
   if (!window.open(url, "_blank", "popup,width=520,height=720")) throw failure("Allow pop-ups for this site, and try again.");
-  // A provider's Cross-Origin-Opener-Policy may cut the window's link to this one.
+  // Get the response through a `BroadcastChannel`, because a provider's Cross-Origin-Opener-Policy may cut the popup's
+  // link to this window.
   const channel = new BroadcastChannel(CHANNEL);
   return new Promise((resolve) => {
     channel.onmessage = ({ data }) => {
@@ -107,11 +111,11 @@ async function begin({ issuer, clientId, requiresIss, scope, authorizationEndpoi
 
 /**
  * @param {Attempt} attempt
- * @param {URLSearchParams} response Its state is the attempt's.
+ * @param {URLSearchParams} response The provider's response. The caller has checked that its `state` is the attempt's.
  * @returns {Promise<string>}
  */
 async function finish({ issuer, clientId, requiresIss, nonce, verifier }, response) {
-  // RFC 9207: one provider's code must not be sent to another.
+  // Check the response's issuer (RFC 9207), so that one provider's code is never sent to another provider.
   if (response.getAll("iss").some((it) => it !== issuer)) throw failure("The response is from another provider.");
   if (requiresIss && !response.has("iss")) {
     throw failure("The response lacks the parameter iss, which the provider promises. It may be from another provider.");
@@ -125,13 +129,14 @@ async function finish({ issuer, clientId, requiresIss, nonce, verifier }, respon
   if (claims.nonce !== nonce || claims.iss !== issuer || ![claims.aud].flat().includes(clientId)) {
     throw failure("The provider's ID token does not belong to this sign-in.");
   }
-  // OpenID Connect Core §3.1.3.7. Nodes cannot check this, since a valid access token has its caller's client ID there.
+  // Check `azp` (OpenID Connect Core §3.1.3.7). A node cannot check it, because in a valid access token `azp` is the
+  // client ID of the token's caller.
   if ((claims.azp ?? clientId) !== clientId) throw failure("The provider's ID token was issued to another client (azp).");
   return idToken;
 }
 
 /**
- * The claims of a JWT, unverified; none for any other token.
+ * Returns the JWT claims of a token without verifying it, or an empty object if the token is not a JWT.
  * @param {string} jwt
  * @returns {Record<string, unknown>}
  */

@@ -12,13 +12,13 @@ export const NEARLY_FULL = 0.8;
 
 export const pools = {
   tenant: "",
-  /** The revision at which they were read. */
+  /** The revision at which the pools were read. */
   revision: 0,
   /** @type {Map<string, Pool>} */
   byName: new Map(),
   /** @type {Map<string, Pool[]>} Children by address, under their parent's name. Top-level pools are under "". */
   children: new Map(),
-  /** The tenant has more than `POOLS_MAX` pools. */
+  /** True if the tenant has more than `POOLS_MAX` pools, so that some were not read. */
   truncated: false,
 };
 
@@ -53,7 +53,7 @@ export function clearPools() {
 }
 
 /**
- * A pool's parent, unless it has none or that is another tenant's.
+ * A pool's parent. Undefined if the pool has none, or if the parent is another tenant's.
  * @param {Pool} pool
  */
 export function parentOf(pool) {
@@ -98,8 +98,8 @@ export function descendants(name = "") {
 }
 
 /**
- * How close a pool is to refusing claims, from 0 to 1, or undefined if it cannot run out. The API rounds down to four
- * digits, but a pool with a claim is not empty.
+ * How close a pool is to refusing claims, from 0 to 1, or undefined if it cannot run out. The result is above 0 if the pool has a
+ * claim, even if the API has rounded it down to 0 (it keeps four digits).
  * @param {Pool} pool
  */
 export function fullness({ status }) {
@@ -113,7 +113,7 @@ export function isNearlyFull(pool) {
 }
 
 /**
- * Whether a pool is only divided into others, and serves no claims itself.
+ * Whether a pool is only divided into child pools, and serves no claims itself.
  * @param {Pool} pool
  */
 export function isOnlyDivided({ status }) {
@@ -130,7 +130,8 @@ export function fullest(count) {
 }
 
 /**
- * The name of a pool's site. A site without a prefix of the pool's address family is only a label of the pool.
+ * The name of a pool's site: its parent, or else its label `site`. The label is used if the site has no prefix of the pool's
+ * address family.
  * @param {Pool} pool
  */
 export function siteOf(pool) {
@@ -138,7 +139,7 @@ export function siteOf(pool) {
 }
 
 /**
- * The outermost pools that have a site's name, or have it as their label.
+ * The outermost pools that are named `site`, or whose label `site` has that value.
  * @param {string} site
  */
 export function poolsAt(site) {
@@ -147,8 +148,8 @@ export function poolsAt(site) {
 }
 
 /**
- * The pools that belong to a site, each before its children. A pool belongs to a site if it lies inside the site, or if its
- * label `site` names the site, as that of an IPv6 subnet of an IPv4 site does.
+ * The pools that belong to a site, each before its children. A pool belongs to a site if it lies inside the site, or if its label
+ * `site` names the site, as with an IPv6 subnet of an IPv4 site.
  * @param {string} site
  */
 export function siteMembers(site) {

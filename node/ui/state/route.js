@@ -31,7 +31,7 @@ function decodeSegment(segment) {
 export function href({ tenant = currentRoute().tenant, page, name, params = {} }) {
   const path = [tenant || NO_TENANT, page, name].flatMap((segment) => (segment ? [encodeURIComponent(segment)] : []));
   const query = Object.entries(params).flatMap(([key, value]) => (value ? [`${key}=${encodeURIComponent(value)}`] : []));
-  // Slashes and colons are valid in a fragment, and keep CIDRs readable.
+  // Leave colons and the slash of a CIDR unescaped. They are valid in a fragment, and keep CIDRs readable.
   return `#/${path.join("/")}${query.length ? "?" : ""}${query.join("&")}`.replace(/%2F(?=\d+(&|$))|%3A/g, decodeURIComponent);
 }
 

@@ -40,7 +40,8 @@ export function signOut() {
 /**
  * The user's highest role in a pool, in a whole tenant if no pool is given, or across all tenants if no tenant is.
  * @param {string} [tenant]
- * @param {Pool["parent"]} [pool] The name of one of the tenant's pools. No limited role covers another tenant's.
+ * @param {Pool["parent"]} [pool] The name of one of the tenant's pools. A role that is limited to pools never covers another
+ *   tenant's pool.
  */
 export function roleIn(tenant, pool) {
   if (session.identity?.accessControl === false) return "admin";
@@ -50,7 +51,7 @@ export function roleIn(tenant, pool) {
 }
 
 /**
- * Whether the user has at least `role` there.
+ * Whether the user has at least `role` in a pool, in a whole tenant if no pool is given, or across all tenants if no tenant is.
  * @param {"viewer" | "user" | "operator" | "admin"} role
  * @param {string} [tenant]
  * @param {Pool["parent"]} [pool]
@@ -69,7 +70,7 @@ export function mayReshape(tenant, pool) {
 }
 
 /**
- * The user's roles in pools that exceed their role in the whole tenant.
+ * The user's roles that are limited to some pools, and that are higher than the user's role in the whole tenant.
  * @param {string} tenant
  */
 export function limitedRoles(tenant) {

@@ -7,7 +7,8 @@ import { hasRole, limitedRoles } from "./session.js";
 const STATE_VERSION = 7;
 
 /**
- * Only a role for all tenants can read the state version, so other users ask with a dry run.
+ * Whether the cluster accepts the VLAN fields of pools. Only a role for all tenants can read the state version, so for other
+ * users a dry run finds out.
  * @param {string} tenant
  */
 export async function hasVlanField(tenant) {

@@ -23,7 +23,7 @@ import { valuesDuring } from "./values.js";
 
 const HISTORY_ROWS_MAX = 1000;
 const HOLDERS_SHOWN = 10;
-/** @type {Record<string, string>} The changes that end an allocation without a release. */
+/** @type {Record<string, string>} The console's word for each change that ends an allocation without a release. */
 const REPLACEMENTS = { rename: "renamed", move: "moved", growth: "grown", handover: "handed over" };
 
 /**
@@ -43,7 +43,7 @@ export function isFree(lookup) {
  */
 export async function blockDetails(tenant, { cidr, space, heldInPart, claim }) {
   const [history, others] = await Promise.all([
-    // The history of a partly allocated block lists every allocation inside it.
+    // Skip the history of a partly allocated block, because it would list every allocation inside the block.
     heldInPart ? undefined : list(tenantPath(tenant, "history"), { cidr, space }, HISTORY_ROWS_MAX),
     otherClaims(tenant, claim),
   ]);
@@ -156,7 +156,7 @@ export function blockActions(tenant, { allocation, claim, cidr: selected }, { hi
     return [
       button("Edit", () => editClaim(tenant, claim, editable)),
       button("Rename…", () => renameClaim(tenant, claim, editable)),
-      // The API does not move a reservation.
+      // Offer no Move for a reservation, because the API cannot move it.
       ...(claim.purpose === "Reservation" ? [] : [button("Move…", () => moveClaim(tenant, claim))]),
       button("Release…", () => releaseClaim(tenant, claim, editable), "danger"),
       isSingleStack &&
@@ -179,7 +179,7 @@ export function blockActions(tenant, { allocation, claim, cidr: selected }, { hi
 }
 
 /**
- * Only the history tells a block that a move left behind from a released one.
+ * Whether an allocation is the old block of a moved claim. Only the history distinguishes that from a released block.
  * @param {Allocation} allocation
  * @param {Page<Holding>} [history]
  */
@@ -234,7 +234,7 @@ export function describeEnd(holding) {
 
 /** @param {Holding} holding */
 export function endingOf({ reason, replacedBy }) {
-  // A move has a reason too.
+  // Check `replacedBy` first, because a moved allocation has a `reason` too.
   if (replacedBy) return REPLACEMENTS[replacedBy] ?? "replaced";
   return reason === "expired" ? reason : "released";
 }

@@ -19,9 +19,9 @@ import { columnMenu } from "./column-menu.js";
  * @property {string} id
  * @property {string} heading
  * @property {(row: Row) => Content} cell
- * @property {(row: Row) => SortKey} key Rows without one come last in both directions.
- * @property {boolean} [isAmount] It is aligned to the right, and sorted in descending order at first.
- * @property {(row: Row) => unknown} [isNeededBy] By default the column is hidden, unless a row needs it.
+ * @property {(row: Row) => SortKey} key A row's sort key. Rows without a key come last in both directions.
+ * @property {boolean} [isAmount] True for a column of amounts, which is aligned right and sorted in descending order first.
+ * @property {(row: Row) => unknown} [isNeededBy] If set, the column is shown by default only if this is true for some row.
  */
 
 /** @type {Column<{description?: string}>} */
@@ -40,7 +40,7 @@ const HINT = "Each label is a column. To add your own, such as rack, select rows
 /**
  * @template {{labels?: Labels}} Row
  * @param {string} storageKey
- * @param {Column<Row>[]} fixed The first is always shown, and labels come before the last.
+ * @param {Column<Row>[]} fixed The built-in columns. The first is always shown, and label columns go before the last.
  * @param {() => void} redraw
  */
 export function chosenColumns(storageKey, fixed, redraw) {
@@ -56,7 +56,7 @@ export function chosenColumns(storageKey, fixed, redraw) {
     const all = [...exceptions().set(id, isShown)];
     const columns = all.map(([one, isOn]) => (isOn ? "" : "-") + one.replace(/[,%]/g, encodeURIComponent)).join();
     localStorage.setItem(storageKey, columns);
-    // Navigating would close the dialog that has just set a label.
+    // Change the URL without navigating, which would close the dialog that has just set a label.
     history.replaceState(null, "", hrefWith({ columns }));
     redraw();
   }
@@ -69,8 +69,8 @@ export function chosenColumns(storageKey, fixed, redraw) {
     find: (id) => (id.startsWith(LABEL) ? labelColumn(id.slice(LABEL.length)) : fixed.find((column) => column.id === id)),
     /**
      * Updates the menu, and returns the columns to show.
-     * @param {Row[]} rows Unfiltered, so that the columns stay in place while the user types.
-     * @param {string[]} keys Their labels, the most frequent first.
+     * @param {Row[]} rows The rows before the text filter, so that the columns stay in place while the user types.
+     * @param {string[]} keys The rows' label keys, the most frequent first.
      */
     show(rows, keys) {
       const chosen = exceptions();
@@ -99,7 +99,7 @@ export function textColumn(id, heading, text, style) {
 }
 
 /**
- * A click on a value filters by it.
+ * Returns the column for a label. A click on a value filters the table by that value.
  * @param {string} key
  * @returns {Column<{labels?: Labels}>}
  */

@@ -7,7 +7,8 @@ import { checkbox, syncCheckboxes } from "./parts.js";
 export function columnMenu(footer) {
   const options = h("div");
   const element = h("details", { class: "columns" }, h("summary", { class: "button" }, "Columns"), h("div", {}, options, footer));
-  // The menu is inside the form of the filters, which would return to the first page.
+  // Keep `change` events from the filter form around this menu, which would react by returning to the table's first
+  // page.
   element.addEventListener("change", (event) => event.stopPropagation());
   element.addEventListener("keydown", (event) => event.key === "Escape" && element.removeAttribute("open"));
   return {

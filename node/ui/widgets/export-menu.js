@@ -8,7 +8,10 @@ import { toast } from "./parts.js";
 
 /** @typedef {{records: string[], rows: number}} ExportedFile `rows` does not count the headings. */
 
-/** @param {Record<string, () => Promise<[name: string, file: ExportedFile]>>} files By the label of their menu item. */
+/**
+ * @param {Record<string, () => Promise<[name: string, file: ExportedFile]>>} files The function that builds each file, by the
+ *   label of its menu item.
+ */
 export function exportMenu(files) {
   const menu = createMenu("Export");
 

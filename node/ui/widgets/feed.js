@@ -15,7 +15,7 @@ import { changedFields } from "./values.js";
 
 const SHOWN = 6;
 
-/** @type {Record<string, string>} What stands between a claim's block and its name. */
+/** @type {Record<string, string>} For each event type, the words between a claim's block and its name. */
 const CLAIM_EVENTS = {
   allocated: "assigned to",
   confirmed: "confirmed by",
@@ -40,7 +40,7 @@ const VERBS = {
 
 /**
  * @param {Change} change
- * @param {LoggedChange} [edit] Its row in the change log. Without it, an edit links there.
+ * @param {LoggedChange} [edit] The change's row in the change log. If absent, an edit gets a link to that log.
  */
 export function describeChange({ type, name, cidr, pool, from, partOf }, edit) {
   if (from?.cidr && cidr) {
@@ -64,7 +64,7 @@ export function describeChange({ type, name, cidr, pool, from, partOf }, edit) {
       edited,
     );
   }
-  // The other half of a rename or move may be on another page.
+  // Do not call this a release if it is half of a rename or move, whose other half may be on another page.
   const words = partOf && type === "released" ? `was part of a ${partOf} of` : (CLAIM_EVENTS[type] ?? type);
   return h("span", {}, cidr ? blockLink(pool, cidr) : "Block", ` ${words} `, h("strong", {}, name), edited);
 }

@@ -8,11 +8,12 @@ import { go, hrefWith, replace } from "../state/route.js";
 
 /**
  * @typedef {object} Filter
- * @property {string} name Its parameter in the URL.
+ * @property {string} name The filter's parameter in the URL.
  * @property {string} label
  * @property {string} [placeholder]
  * @property {string[][] | ((params: Params) => string[][])} [options] Each is a value and its label.
- * @property {boolean} [isLive] It applies while the user types. Half of a CIDR or selector would only be an error.
+ * @property {boolean} [isLive] True if the filter applies while the user types. Not for a CIDR or selector, where partial input
+ *   is an error.
  * @property {string} [resets] The name of a filter whose options depend on this one.
  */
 
@@ -21,7 +22,7 @@ const TYPING_PAUSE_MS = 150;
 /**
  * @param {Filter[]} filters
  * @param {Content} actions
- * @param {() => void} [onFilter] Called when other rows match.
+ * @param {() => void} [onFilter] Called when a filter other than the sort order changes.
  */
 export function filterForm(filters, actions, onFilter) {
   const fields = filters.map((filter) => {
@@ -49,7 +50,7 @@ export function filterForm(filters, actions, onFilter) {
   function apply(navigate) {
     clearTimeout(timer);
     if (!element.isConnected) return;
-    // At once, because the click that ends the typing may already act on the filters.
+    // Store the values before navigating, because the click that ends the typing may already act on the filters.
     remember(Object.fromEntries(fields.map(({ name, control }) => [name, control.value.trim() || undefined])));
     navigate(hrefWith({ ...values, page: undefined }));
   }
@@ -76,7 +77,8 @@ export function filterForm(filters, actions, onFilter) {
         );
         row.hidden = all.length < 2;
       }
-      // A live update must not overwrite what the user is typing.
+      // Set a text field only if its URL parameter changed, so that a live update does not overwrite what the user is
+      // typing.
       if (options || values[name] !== params[name]) control.value = wanted;
     }
     remember(params);

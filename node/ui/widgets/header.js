@@ -112,7 +112,8 @@ function statusSummary() {
  * @param {Member} member
  */
 export function isConnected(member) {
-  // Only the leader exchanges heartbeats with every member.
+  // A long silence means a lost connection only on the leader, because only the leader exchanges heartbeats with every
+  // member.
   const isSilent = health.cluster?.node === health.cluster?.leader && (member.lastContactMs ?? 0) > 3000;
   return Boolean(member.version) && !isSilent;
 }

@@ -1,4 +1,5 @@
-// The panel next to the map: the selected block, and what can be done with it. A free block of a site becomes a subnet.
+// The panel next to the map: the selected block, and what can be done with it. For a free block of a site, the main
+// action is to add a subnet.
 
 /** @import {Range} from "../lib/range.js" */
 /** @import {Lookup, Pool} from "../types.js" */
@@ -27,9 +28,12 @@ const begin = sequence();
 
 /** @typedef {{pool: string, form: ReturnType<typeof claimBlockForm>}} Claiming */
 
-/** @type {Claiming | undefined} Kept while the selection moves. */
+/** @type {Claiming | undefined} The claim form on screen. It is kept while the selection moves within its pool. */
 let claiming;
-/** @type {string | undefined} The pool in which the user pressed "Assign or reserve…". The claim form shows until it closes. */
+/**
+ * @type {string | undefined} The pool in which the user pressed "Assign or reserve…". That pool's claim form then stays visible
+ *   until it is closed.
+ */
 let unfolded;
 /** @type {{pool: Pool, block: ip.Prefix} | undefined} The selected block and the pool that it lies in, if the block is free. */
 let free;
@@ -59,7 +63,7 @@ export function isOfferingFreeBlock() {
 }
 
 function focusMap() {
-  // Each grid of a pool has a tab stop.
+  // Prefer the grid that has the selection, because each grid of a pool has its own tab stop.
   const grid = document.querySelector(".grid:has(.selection)") ?? document;
   /** @type {HTMLElement | null} */ (grid.querySelector('.cell[tabindex="0"]'))?.focus();
 }
@@ -138,7 +142,7 @@ export async function inspect(tenant, pool, selected, range) {
     canDivide && !isSubnetFirst && button("Make it a subnet…", () => addSubnet(tenant, claimable, lookup.cidr)),
   ];
   const isDualStack = claimable && !isDivisible && canAddHost(tenant, claimable) && otherSubnets(tenant, claimable).length > 0;
-  // These come before the claim form, which fills a small screen.
+  // Put the buttons for other actions above the claim form, because the form fills a small screen.
   const alternatives = [
     isSubnetFirst &&
       button("Add a subnet here…", () => addSubnet(tenant, claimable, lookup.cidr), hasForm ? undefined : "primary"),
@@ -163,7 +167,7 @@ export async function inspect(tenant, pool, selected, range) {
   const holders = earlierHolders(tenant, lookup, details.history);
   const hadFocus = footer.contains(document.activeElement);
   patch(footer, actions.some(Boolean) && h("div", { class: "actions" }, actions), holders, h("p", { class: "past-link" }, past));
-  // A release removes the button that had the focus.
+  // Move the focus to the map if the redraw removed the focused button, as it does after a release.
   if (hadFocus && !footer.contains(document.activeElement)) focusMap();
 }
 
@@ -180,7 +184,7 @@ function suitsSubnet(pool, { bits, length }) {
 
 /** @param {Claiming} [next] */
 function showForm(next) {
-  // Keyboard focus would otherwise fall back to the top of the page.
+  // Move the focus to the panel before its form is removed, or the focus would fall back to the top of the page.
   if (formSlot.contains(document.activeElement)) byId("inspector").focus();
   claiming = next;
   if (!next) unfolded = undefined;

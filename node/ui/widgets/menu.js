@@ -8,11 +8,11 @@ export function createMenu(label) {
   const opener = h("button", { type: "button", "aria-haspopup": "menu", "aria-expanded": "false" }, label);
   const element = h("div", { class: "menu" }, opener, list);
 
-  /** @param {number} index Counts from the end if it is negative. */
+  /** @param {number} index The item to focus. A negative index counts from the end. */
   function show(index) {
     list.hidden = false;
     opener.ariaExpanded = "true";
-    // On a narrow screen the button may be at the left edge.
+    // Shift the list to the right if it would leave the screen. On a narrow screen, the button may be at the left edge.
     list.style.right = `${Math.min(0, opener.getBoundingClientRect().right - list.offsetWidth - 14)}px`;
     [...list.querySelectorAll("button")].at(index % list.children.length)?.focus();
   }
@@ -24,9 +24,11 @@ export function createMenu(label) {
   }
 
   opener.addEventListener("click", () => (list.hidden ? show(0) : hide()));
-  // Closing comes before the action, so that a dialog gives the focus back to the button.
+  // Close the menu before the action runs, so that a dialog that the action opens later returns the focus to the menu's
+  // button.
   list.addEventListener("click", hide, { capture: true });
-  // Safari does not focus a button on a click, which would count as leaving the menu.
+  // Keep the focus in place on a click. Safari does not focus a clicked button, and the lost focus would close the
+  // menu.
   element.addEventListener("mousedown", (event) => event.preventDefault());
   element.addEventListener("focusout", ({ relatedTarget }) => element.contains(/** @type {Node} */ (relatedTarget)) || hide());
   element.addEventListener("keydown", (event) => {
@@ -41,7 +43,7 @@ export function createMenu(label) {
 
   return {
     element,
-    /** @param {Record<string, () => unknown>} actions By label. */
+    /** @param {Record<string, () => unknown>} actions The action of each menu item, by its label. */
     update(actions) {
       const items = Object.entries(actions);
       patch(

@@ -26,12 +26,14 @@ import { notice, syncCheckboxes, table, toast } from "./parts.js";
  * @property {Filter[]} filters
  * @property {(filters: Params, page: string | undefined, limit: number) => Promise<Rows<Row>>} load
  * @property {(rows: Row[]) => Promise<void>} [complete] Adds details to rows that are already on screen.
- * @property {(filters: Params) => Promise<(row: Row) => Row>} [prepareDownload] Its result adds details to each row.
+ * @property {(filters: Params) => Promise<(row: Row) => Row>} [prepareDownload] Returns a function that adds details to each
+ *   downloaded row.
  * @property {() => void} [onFilter] Called when the filters change.
  * @property {HTMLElement} [menu] Shown next to the download button.
  * @property {HTMLElement} [toolbar] Shown above the rows.
  * @property {(rows: Row[]) => HTMLElement} draw
- * @property {() => Record<string, (row: Row) => string | number | undefined>} [csv] Without it there is no download.
+ * @property {() => Record<string, (row: Row) => string | number | undefined>} [csv] Returns the CSV columns. If absent, the table
+ *   has no download.
  */
 
 export const PAGE_ROWS = 50;
@@ -45,7 +47,7 @@ export function pagedTable(spec) {
   const form = filterForm(spec.filters, [spec.menu, spec.csv && save], spec.onFilter);
   const body = h("div", {}, h("p", { class: "muted loading" }, "Loading…"));
   const begin = sequence();
-  /** @type {Map<string, string | undefined>} The page before each page that was reached with Next. */
+  /** @type {Map<string, string | undefined>} Maps the token of each page that Next leads to, to the previous page's token. */
   const previous = new Map();
   /** Draws the rows that are on screen again. */
   let redraw = () => {};

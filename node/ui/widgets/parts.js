@@ -44,7 +44,7 @@ export function syncCheckboxes(parent) {
  * @param {{share?: number, isDivided?: boolean}} [usage]
  */
 export function meter(pool, { share, isDivided } = { share: fullness(pool) }) {
-  // Only the DHCP server knows how many addresses are leased.
+  // Show "DHCP" instead of 0%, because only the DHCP server knows how many addresses are leased.
   if (!share && pool.dhcpRanges?.length) return h("span", {}, badge("DHCP", "neutral"));
   if (share === undefined) return undefined;
   const level = isDivided ? "divided" : share >= 0.9 ? "critical" : share >= NEARLY_FULL ? "high" : "normal";
@@ -88,7 +88,7 @@ export function stats(items) {
 }
 
 /**
- * A list of properties. Those without a value are left out.
+ * Renders a list of properties. Properties without a value are left out.
  * @param {[label: string, value: Content][]} items
  */
 export function facts(items) {

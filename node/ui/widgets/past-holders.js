@@ -1,6 +1,6 @@
-// Who held an address or block on a day, or on several. Days are those of the browser's time zone.
+// Shows who held an address or block on a day, or during several days, in the browser's time zone.
 //
-// It never calls an address free: the history is finite, and a restore from a backup leaves a gap in it.
+// The result never calls an address free: the history is finite, and a restore from a backup leaves a gap in it.
 
 /** @import {Params} from "../state/route.js" */
 /** @import {Holding, Page} from "../types.js" */
@@ -41,7 +41,7 @@ export function createDayForm() {
 
   /** @param {Params} params */
   function update(params) {
-    // A live update must not overwrite what the user is typing.
+    // Set the fields only if the URL's dates changed, so that a live update does not overwrite what the user is typing.
     if (shown.on !== params.on || shown.until !== params.until) [on.value, until.value] = [params.on ?? "", params.until ?? ""];
     shown = params;
     /** @type {(label: string, on?: string, until?: string) => HTMLElement} */
@@ -115,12 +115,13 @@ const callout = (tone, text) => h("p", { class: `callout ${tone}` }, text);
  */
 function parseDay(text) {
   const day = new Date(`${text}T00:00`);
-  // A 31st that does not exist would become a day of the next month.
+  // Compare the day of the month, because `Date` turns a 31st that does not exist into a day of the next month.
   return /^\d{4}-\d\d-\d\d$/.test(text) && day.getDate() === Number(text.slice(-2)) ? day : undefined;
 }
 
 /**
- * Why the history may be wrong at a time, such as an unfinished recovery or a wrong clock. Only a lookup reports that.
+ * Returns why the history may be wrong at a given time, such as an unfinished recovery or a wrong clock. It calls the API's
+ * lookup, because only a lookup reports that.
  * @param {string} tenant
  * @param {string} cidr
  * @param {number} moment

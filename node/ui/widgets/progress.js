@@ -4,7 +4,7 @@ import { h } from "../lib/dom.js";
 import { count } from "../lib/format.js";
 
 /**
- * @param {string} what Such as "hosts".
+ * @param {string} what What is being read, such as "hosts".
  * @param {number} done
  * @param {number} [total] The expected number, if it is known.
  */

@@ -15,7 +15,8 @@ import { button } from "./parts.js";
  * @param {Pool} pool
  */
 export function addButtons(tenant, pool) {
-  // The head of the page has this button if the pool is a subnet, or has some.
+  // Offer "Add a host" here only if the page's head lacks it. The head has it if the pool is a subnet or contains
+  // subnets.
   const needsButton = canAddHost(tenant, pool) && hostSubnets(tenant, pool).length === 0;
   return [needsButton && button("Add a host", () => addHost(tenant, pool)), ...newRangeButtons(tenant, pool)];
 }

@@ -12,19 +12,22 @@ import { sequence } from "../lib/tasks.js";
 import { problemOf } from "../state/api.js";
 import { button, checkbox } from "./parts.js";
 
-/** @typedef {{name: string, generation: number, snapshot?: Target}} Entry It has no snapshot while that is being read. */
+/**
+ * @typedef {{name: string, generation: number, snapshot?: Target}} Entry A selectable row. `snapshot` is absent while it is being
+ *   read.
+ */
 
 /**
  * @template Row
  * @typedef {object} SelectionSpec
- * @property {string} noun What a row is.
+ * @property {string} noun The word for a row, such as "host".
  * @property {string} verbs What the actions do, such as "edit or move".
  * @property {(row: Row) => Entry | undefined} entry Undefined if the row cannot be selected.
  * @property {string} rule Says which rows can be selected.
  * @property {(selected: Selected) => Content} actions
  */
 
-/** Each row takes its own requests, and a line in the preview. */
+/** Maximum number of selected rows. In a bulk action, each row needs its own requests and a line in the preview. */
 const SELECTED_MAX = 1000;
 const TOO_MANY = `You can select at most ${count(SELECTED_MAX)} rows. Narrow the filters, or use ipamctl.`;
 
@@ -37,14 +40,17 @@ const TOO_MANY = `You can select at most ${count(SELECTED_MAX)} rows. Narrow the
 export function rowSelection({ noun, verbs, entry, rule, actions }, matching, redraw) {
   const bar = h("div", { class: "selection-bar", role: "group", "aria-label": `Selected ${noun}s` });
   const begin = sequence();
-  /** @type {Map<string, Target>} By name. */
+  /** @type {Map<string, Target>} The selected claims or pools, by name. */
   let selected = new Map();
   /** @type {Target[]} The targets on screen. */
   let shown = [];
-  /** The name of the row that was clicked last, where a range starts. */
+  /** The name of the row that was clicked last. A Shift-click selects the range from that row. */
   let anchor = "";
   let message = "";
-  /** @type {WeakSet<Target>} Outdated by the user's own write. Their rows can be selected once they are read again. */
+  /**
+   * @type {WeakSet<Target>} The snapshots that the user's own write has outdated. Their rows can be selected once they are read
+   *   again.
+   */
   const written = new WeakSet();
 
   /** @param {Entry | undefined} row */

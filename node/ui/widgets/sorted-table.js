@@ -1,5 +1,5 @@
-// A table whose rows are all in the browser, which filters, sorts and pages them. The order is the URL's `sort`: the id
-// of a column, after a minus sign if it descends.
+// A table whose rows are all in the browser, which filters, sorts and pages them. The URL's parameter `sort` has the ID
+// of the column to sort by, with a leading minus for descending order.
 
 /** @import {Params} from "../state/route.js" */
 /** @import {Labels} from "../types.js" */
@@ -26,16 +26,17 @@ import { rowSelection } from "./selection.js";
  * @property {string} tenant
  * @property {string} label
  * @property {HTMLElement} [toolbar]
- * @property {string} placeholder Of the text filter.
- * @property {Filter[]} filters The others.
+ * @property {string} placeholder The placeholder of the text filter.
+ * @property {Filter[]} filters The filters besides the text filter.
  * @property {Column<Row>[]} columns
- * @property {string[]} coveredLabels Those that `columns` show.
+ * @property {string[]} coveredLabels The label keys that `columns` already show.
  * @property {string} order The id of the column that orders the rows by default.
  * @property {(filters: Params) => Promise<{rows: Row[], missing?: string}>} select The rows that match `filters`. `missing`
- *   says which others could not be read.
+ *   says which rows could not be read.
  * @property {(row: Row) => import("../lib/match.js").Searchable} searchable
  * @property {SelectionSpec<Row>} selection
- * @property {Record<string, (rows: Row[], filters: Params) => Promise<[name: string, file: ExportedFile]>>} exports By label.
+ * @property {Record<string, (rows: Row[], filters: Params) => Promise<[name: string, file: ExportedFile]>>} exports The function
+ *   that builds each export, by its menu label.
  */
 
 const collator = new Intl.Collator("en", { numeric: true });
@@ -53,7 +54,9 @@ export function sortedTable({ label, order, ...spec }) {
     (limit) => allMatching(paged.filters()).then((rows) => (rows.length > limit ? undefined : rows)),
     redraw,
   );
-  /** @type {{rows: Row[], keys: string[], isEditable: boolean}} What the text filter searches. */
+  /**
+   * @type {{rows: Row[], keys: string[], isEditable: boolean}} The rows before the text filter is applied, and their label keys.
+   */
   let scope = { rows: [], keys: [], isEditable: false };
 
   /** @param {Params} params */

@@ -8,7 +8,7 @@ import { ancestors, fullest, POOLS_MAX, parentOf, pools, spaces } from "../state
 import { currentRoute, poolHref } from "../state/route.js";
 import { button, cidrSummary, meter, remaining } from "./parts.js";
 
-/** Siblings are shown in steps of this many. */
+/** The number of sibling pools that the tree shows at first, and that each click on "more…" adds. */
 const STEP = 50;
 
 /** @type {Map<string, boolean>} Branches that were opened or closed since the user came to the current pool. */
@@ -51,7 +51,10 @@ function reveal(current) {
   }
 }
 
-/** Scrolls only the tree: `scrollIntoView` would also move the page. An open site needs room for its subnets below it. */
+/**
+ * Scrolls the tree to the current pool, and leaves room for an open site's subnets below it. It avoids `scrollIntoView`, which
+ * would also move the page.
+ */
 function scrollToCurrent() {
   const tree = byId("tree");
   const row = tree.querySelector("[aria-current]");

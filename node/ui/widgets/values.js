@@ -6,7 +6,7 @@ import { h } from "../lib/dom.js";
 import { exactTime, pairs, plural } from "../lib/format.js";
 import { splitLabels } from "../lib/host.js";
 
-/** @type {Record<string, string>} The console's words for fields. Others are named as in the API. */
+/** @type {Record<string, string>} The console's words for fields. Other fields are named as in the API. */
 const FIELDS = {
   description: "Note",
   labels: "Label",
@@ -28,7 +28,7 @@ const FIELDS = {
 };
 
 /**
- * An API name such as `handedOver` as "Handed over".
+ * Turns an API name such as `handedOver` into words: "Handed over".
  * @param {string} name
  */
 export function inWords(name) {
@@ -110,7 +110,8 @@ export function valuesDuring(holding, startMs = 0, endMs = Infinity) {
   const last = relevant.findIndex((period) => Date.parse(period.to) >= endMs);
   const lines = relevant.slice(0, last + 1 || undefined).map((period) => `Until ${exactTime(period.to)}: ${period.text}`);
   if (last < 0 && earlierOmitted) lines.push("The change log has the later edits.");
-  // After omitted edits, the last values are only known to apply at the allocation's end.
+  // Add the final values. If some edits were omitted, add them only if the period includes the allocation's end, the
+  // only time at which they are known to apply.
   if (last < 0 && (!earlierOmitted || (to ? Date.parse(to) : Date.now()) < endMs)) {
     lines.push(lines.length > 0 ? `Then: ${valuesText(holding) || "no labels or note"}` : valuesText(holding));
   }

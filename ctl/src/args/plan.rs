@@ -6,7 +6,7 @@ use ctl_core::values::prefix_length;
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
 
-/// The flags that all commands share that change the address plan.
+/// The flags of every command that changes the address plan.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct PlanChangeFlags {
     /// Only if nothing that the change affects is newer than this revision, which --dry-run prints

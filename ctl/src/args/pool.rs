@@ -358,8 +358,8 @@ pub(crate) fn pool_request(create: &PoolCreate) -> Result<requests::PoolCreate, 
     })
 }
 
-/// Whether the new pool is a network of hosts: it has a gateway and allocates single addresses. `usableOnly` is then
-/// set, with a note, so that the first host does not get the network address.
+/// Whether the new pool is a network of hosts: it has a gateway and allocates single addresses, and `--all-addresses`
+/// is not given. `usableOnly` is then set, with a note, so that the first host does not get the network address.
 fn allocates_hosts(create: &PoolCreate) -> bool {
     let is_single = |length: Option<u8>| length.is_none_or(|length| matches!(length, 32 | 128));
     let hosts = create.gateway.as_ref().is_some_and(|rule| rule != "off")

@@ -235,8 +235,8 @@ impl PlannedObjects {
 
     fn explains_vlan_refusal(&self, document: &ManifestDocument, problem: &Problem) -> bool {
         let tenant = &document.key.tenant;
-        // Accept an edit of any pool of the tenant: VLAN domains and ranges are inherited, and the documents need not
-        // show from which pool.
+        // A planned edit of any pool of the tenant can explain the refusal: VLAN domains and ranges are inherited, and
+        // the documents need not show from which pool.
         let edits_any = |fields: &[&str]| {
             self.0
                 .keys()

@@ -385,8 +385,8 @@ impl InPlaceChange<'_> {
                 .other_changes
                 .changing
                 .contains(self.remote.tenant.as_str());
-        // The role `viewer` may run `terraform plan` but not a dry run, so a 403 must not fail the plan. Nor does a
-        // refusal that another change in this plan may resolve, unless it names a holder.
+        // Let the plan pass after a 403, because the role `viewer` may run `terraform plan` but not a dry run. Also let
+        // it pass if another change in this plan may resolve the refusal, unless the refusal names a holder.
         if failure.code() == Some(Code::Forbidden) || (may_resolve && !has_holder) {
             return Ok(());
         }

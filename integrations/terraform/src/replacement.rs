@@ -211,8 +211,8 @@ pub(crate) async fn require_block_in_successor(
         !others.replaced.contains_key(&id) && prior["id"] != id
     };
     for block in exact_blocks(config) {
-        // Accept a block in any replaced or staying pool, because the unknown pool reference may turn out to name
-        // another pool.
+        // Accept a block that lies in the replacement of any pool, or in a pool that stays, because the unknown pool
+        // reference may turn out to name another pool.
         let mut successors = others.successor_bounds.values().flatten();
         if successors.any(|bound| bound.contains(block))
             || innermost_pools(session, &tenant, block)

@@ -199,9 +199,9 @@ pub enum Rejection {
         /// The claim's generation, if the claim exists.
         current: Option<u64>,
     },
-    /// The claim has an owner, and the request names a different owner or none.
+    /// The request's owner differs from the claim's, or only one of the two has an owner.
     NotTheHolder {
-        /// The name of the claim that belongs to another owner.
+        /// The name of the claim whose owner differs from the request's.
         claim: Name,
     },
     /// The block is still allocated, not in a grace period, so it cannot be reclaimed.

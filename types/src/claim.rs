@@ -177,7 +177,7 @@ pub struct ClaimConfirm {
     pub tenant: Name,
     /// The name of the claim to confirm.
     pub name: Name,
-    /// The owner that the caller states. If the claim has an owner, the two must be equal.
+    /// The owner that the caller states. It must equal the claim's owner, and be `None` if the claim has no owner.
     pub owner: Option<Owner>,
     /// If set, the claim must have this generation.
     pub generation: Option<u64>,
@@ -190,7 +190,7 @@ pub struct ClaimRenew {
     pub tenant: Name,
     /// The name of the claim to renew.
     pub name: Name,
-    /// The owner that the caller states. If the claim has an owner, the two must be equal.
+    /// The owner that the caller states. It must equal the claim's owner, and be `None` if the claim has no owner.
     pub owner: Option<Owner>,
     /// If set, the claim must have this generation.
     pub generation: Option<u64>,

@@ -248,7 +248,7 @@ pub enum ClassRefusal {
         /// The claim's scope.
         scope: Labels,
     },
-    /// The command is refused because a range claim, which holds a whole carved pool, holds this pool.
+    /// The pool is held by a range claim, which is a claim for a whole carved pool.
     RangeHeld {
         /// The carved pool that the range claim holds.
         pool: Name,

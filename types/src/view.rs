@@ -419,7 +419,7 @@ impl AllocationView {
     }
 }
 
-/// The space that a full pool will regain when the grace periods of its released blocks end.
+/// The space that a full pool will regain by itself, when grace periods end or claim leases expire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ComingFree {
     /// The number of blocks in a grace period.

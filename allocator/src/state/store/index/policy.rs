@@ -51,8 +51,8 @@ impl PolicyViolationIndex {
         self.excluded_parts_of(block).next().map(|(_, why)| why)
     }
 
-    /// Whether the pool's exclusions forbid `block` to a holder with this placement. A router may have any excluded
-    /// address, and a fixed host may have one that is excluded only for DHCP.
+    /// Whether the pool's exclusions forbid `block` to a holder with this placement. Always false for a router, and
+    /// false for a fixed host if the address is excluded only for DHCP.
     pub(crate) fn excludes(&self, block: Prefix, placement: Placement) -> bool {
         match placement {
             Placement::Ordinary => self.overlaps_excluded(block),

@@ -10,16 +10,16 @@ use crate::scalar::{JSON_SAFE_INTEGER_MAX, hex_pair};
 /// The media type of a merge patch (RFC 7396).
 pub const MERGE_PATCH: &str = "application/merge-patch+json";
 
-/// The header of every response that has the revision of the state that the response shows.
+/// The response header with the revision of the state that the response shows. Every response has it.
 pub const IPAM_REVISION: &str = "ipam-revision";
-/// The header of every response that has the leader's ID. Absent if the node knows no leader.
+/// The response header with the leader's ID. Every response has it, unless the node knows no leader.
 pub const IPAM_LEADER: &str = "ipam-leader";
-/// The response header of a local read that has an upper bound on the age of the node's state, in milliseconds. Absent
-/// if the age is unknown.
+/// The response header with an upper bound on the age of the node's state, in milliseconds. Sent for local reads,
+/// unless the age is unknown.
 pub const IPAM_STALENESS_MS: &str = "ipam-staleness-ms";
-/// The response header of a backup that has the cluster's ID.
+/// The response header with the ID of the cluster that a backup is from.
 pub const IPAM_CLUSTER_ID: &str = "ipam-cluster-id";
-/// The response header of a backup that has the index of the backup's last log entry.
+/// The response header with the index of a backup's last log entry.
 pub const IPAM_LOG_INDEX: &str = "ipam-log-index";
 /// The request header with which a read asks for a state of at least the given revision.
 pub const IF_MIN_REVISION: &str = "if-min-revision";

@@ -125,8 +125,8 @@ resource! {
     priority: Option<u16>,
     /// Addresses that are never allocated.
     exclude: Vec<Exclusion>,
-    /// The subnet (on-link prefix) that holders configure on their interfaces. A new child pool copies its parent's
-    /// `subnet`. If none is set, each CIDR of the pool is its own subnet.
+    /// The subnet (on-link prefix) that holders configure on their interfaces. By default each CIDR of the pool is its
+    /// own subnet, but a new child pool gets its parent's subnet if the parent's was set or inherited.
     subnet: Option<String> as Option<Cidr>,
     /// The gateway that holders configure: `first` or `last` for the subnet's first or last usable address, an address
     /// in the subnet, or a link-local address. `off` means no gateway, even if the parent has one.

@@ -73,10 +73,12 @@ pub struct Holding {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub owner: Option<Owner>,
-    /// The holder's labels, as of its last edit. Absent if it has none.
+    /// The holder's labels, as of its last edit. Absent if it has none, or belongs to a tenant that the caller may not
+    /// see.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
-    /// The holder's description, as of its last edit. Absent if it has none.
+    /// The holder's description, as of its last edit. Absent if it has none, or belongs to a tenant that the caller may
+    /// not see.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
     /// A number that identifies this allocation and is never reused. Send it with a release, so that a delayed release
@@ -105,7 +107,7 @@ pub struct Holding {
     pub to_by: Option<String>,
     /// Why the allocation ended: `released`, `expired` or `poolDeleted`. Once a grace period has ended, the value is
     /// `reclaimed` if the block became free, or `returned` if its holder got it back. Absent while the allocation is
-    /// active.
+    /// active, and if a change other than a move has replaced it (see `replacedBy`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = crate::inline_schemas::EndReason)]
     pub reason: Option<HoldingReason>,

@@ -21,7 +21,8 @@ pub(crate) const REQUESTS_IN_FLIGHT_MAX: usize = 16;
 
 /// How often a controller repeats an unchanged report about another cluster of its name, to show that it is still running.
 const NAMESAKE_REPORT_INTERVAL: Duration = Duration::from_secs(15);
-/// How long a controller leaves a report in place that another running cluster of the same name has sent about it.
+/// How long a controller keeps from replacing a report about its cluster that another running cluster of the same name
+/// has sent.
 const NAMESAKE_REPORT_LIFETIME: Duration = Duration::from_mins(1);
 
 /// An ipamd client, with the tenant and the Kubernetes cluster for which a controller acts.

@@ -195,8 +195,8 @@ impl ChangeCursor {
         let is_of_pool = event.kind().concerns() == Some(WatchedKind::Pool);
         match self.resource {
             // Sweep after a pool event of any tenant: another tenant's pool may be a child of a listed pool, or have
-            // its gateway in one. If aliases are listed, sweep after every event, because an alias shows the status of
-            // its pools.
+            // its gateway in one. If aliases are listed and their status matters to the client, sweep after every
+            // event, because an alias shows the status of its pools.
             ResourceKind::Pools | ResourceKind::Slices | ResourceKind::SliceConfigs => {
                 is_of_pool || (self.needs_fields && self.resource.lists_aliases(&self.selection))
             }

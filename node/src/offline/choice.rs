@@ -36,8 +36,8 @@ struct Reach {
     /// The highest log index that the source shows the cluster to have committed. The source's state may lack that
     /// entry.
     committed_index: u64,
-    /// The source has every write that was acknowledged before this time. `None` if the source proves no such time, as
-    /// a node's data directory never does.
+    /// The source has every write that was acknowledged before this time. `None` if the source proves no such time,
+    /// which is always the case for a node's data directory.
     proven_until_ms: Option<u64>,
     is_damaged: bool,
     /// The source's line in the report, without its path.

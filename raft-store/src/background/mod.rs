@@ -57,8 +57,8 @@ impl Default for BackgroundOptions {
 /// The write rate to which checkpoints and snapshots are normally throttled. It is low enough to hardly slow down
 /// claims.
 const THROTTLED_BYTES_PER_SECOND: u64 = 8 << 20;
-/// The longest time that throttling may stretch a checkpoint or snapshot to. A job that would take longer at
-/// `THROTTLED_BYTES_PER_SECOND` gets a higher rate.
+/// The time over which a checkpoint or snapshot is spread if it would take longer at `THROTTLED_BYTES_PER_SECOND`. The
+/// configured maximum rate still applies.
 const THROTTLED_JOB_SECONDS_MAX: u64 = 30;
 
 /// The delay before retrying a checkpoint that lacked disk space.

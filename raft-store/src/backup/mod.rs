@@ -35,8 +35,7 @@ pub use crate::snapshot::format::SnapshotSummary;
 #[derive(Debug)]
 pub struct Backup {
     loaded: LoadedState,
-    /// Up to what time the state has every acknowledged write, if it was replayed from a continuous backup. `None` for
-    /// an ordinary backup file.
+    /// Up to what time the state is known to have every acknowledged write. `None` for an ordinary backup file.
     pub completeness: Option<Completeness>,
 }
 

@@ -12,8 +12,8 @@ const SWEEP_TREE_NAME: &str = "cache-sweep";
 /// The number of keys in the tree that a sweep reads. A tree node gets 8 or 9 consecutive keys, so this makes about two
 /// tree nodes for each of the 256 shards of sled's cache.
 const SWEEP_KEY_COUNT: u16 = 4_608;
-/// How often a sweep reads each key. With 8 keys per tree node, this exceeds the 64 accesses after which a shard of
-/// sled's cache evicts.
+/// How often a sweep reads each key. A tree node with 8 keys then gets 72 accesses, more than the 64 after which a
+/// shard of sled's cache evicts.
 const SWEEP_READS_PER_KEY: usize = 9;
 /// The factor by which a row's size is multiplied to estimate its cost in sled's cache, because sled loads a row's
 /// neighbours with it.

@@ -23,7 +23,7 @@ pub(super) const GROUP_HEADER_BYTES: usize = 64;
 pub(super) const RECORD_HEADER_BYTES: usize = 9;
 /// The format version that is written into each segment's header.
 pub(super) const SEGMENT_FORMAT_VERSION: u16 = 1;
-/// The size of its records at which a group is full. The last request that was added may take the group above this
+/// A group is full once its records take this many bytes. The last request that was added may take the group above this
 /// size.
 pub(super) const GROUP_BODY_BYTES_MAX: usize = 4 << 20;
 

@@ -418,8 +418,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     /// Purges the entries up to `log_id`. openraft purges only what a built or installed snapshot covers. This method
-    /// still waits until a durable snapshot or checkpoint includes the entries, because a crash after an earlier purge
-    /// would lose them.
+    /// still waits until a durable snapshot or checkpoint includes the entries, because a crash could otherwise lose
+    /// them.
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         let SharedLogState {
             durable, failures, ..

@@ -27,8 +27,8 @@ pub(super) async fn backup_log_show(server: &Server, call: ApiRequest) -> Handle
     let (applied, backups) = (server.replica().applied(), server.replica().backups());
     let is_linearizable = reading.consistency == Consistency::Linearizable;
     // Read the time before the ReadIndex, so that the ReadIndex covers every write that was acknowledged before that
-    // time. Use the majority's time, as the entries' dates do, because this node and the backup follower may share one
-    // wrong clock.
+    // time. Use the majority's time, which also dates the entries, because this node and the backup follower may share
+    // one wrong clock.
     let mark_ms = server.replica().majority_wall_time_ms();
     let mark_ms = mark_ms.filter(|_| is_linearizable);
     let granted = wait_until_fresh(server, &call, reading).await?;

@@ -30,7 +30,7 @@ pub(crate) struct ScannedLog {
     vote_file: VoteFile,
     highest_in_segment: BTreeMap<u64, Option<u64>>,
     end: Position,
-    /// The size of the last segment's file.
+    /// The size of the last segment's file. `nonzero_end` is the offset at which the file's data ends.
     capacity: u64,
     nonzero_end: u64,
     problem: &'static str,

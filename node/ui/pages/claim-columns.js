@@ -19,7 +19,9 @@ import { rangeButtons, reservedHostButton } from "../widgets/reserved.js";
  *   label's key.
  */
 
-/** The prefix of the ID of a label's column, as in `label:rack`. Only the columns `dns-name` and `mac` do not have it. */
+/**
+ * The prefix of a label column's ID, as in `label:rack`. The labels `dns-name` and `mac` have fixed columns, without the prefix.
+ */
 const LABEL = "label:";
 
 /**

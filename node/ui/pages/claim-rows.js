@@ -32,8 +32,8 @@ import { get, list, problemOf, tenantPath } from "../state/api.js";
  */
 
 /**
- * Maximum number of requests that a table or bulk action sends at once. Most need one request per claim, and a browser opens only
- * a few connections to a server.
+ * Maximum number of requests that a table or bulk action sends at once. Most actions need one request per claim, and a browser
+ * opens only a few connections to a server.
  */
 export const PARALLEL_REQUESTS = 3;
 const PAGE_MAX = 1000;

@@ -103,8 +103,8 @@ function identity({ name, owner, labels }) {
 }
 
 /**
- * Whether two claims belong to the same host. Their DNS names decide if both have one, and otherwise their MAC addresses. Only
- * then do the names count, and only with the same owner, because many hosts may be named "printer".
+ * Whether two claims belong to the same host. Their DNS names decide if both have one, and otherwise their MAC addresses. The
+ * claims' names are the last resort, and count only with the same owner, because many hosts may be named "printer".
  * @param {Named} claim
  * @param {Named} candidate
  */

@@ -89,8 +89,8 @@ pub(super) fn plan_claim(
     }
 }
 
-/// Returns the space in which to find a host's pool. If the row suggests a space that is not used, that space is the
-/// second result: it would separate the host from those that it collides with.
+/// Returns the space in which to find a host's pool. The second result is the space that the row suggests, if that
+/// space is not used. In that space, the host would not collide with the hosts of other spaces.
 pub(super) fn space_of_host(
     host: &Host,
     pools: &ImportPoolIndex,

@@ -19,7 +19,7 @@ pub(crate) fn word_list_contains(words: &str, word: &str) -> bool {
 }
 
 /// Whether a heading contains any of the space-separated `words`, such as `dns` in `PrimaryDNS1`. A word of more than
-/// four letters also matches inside a compound.
+/// four bytes also matches inside a compound.
 pub(crate) fn heading_has_any_word(heading: &str, words: &str) -> bool {
     let letters: Vec<char> = heading.nfc().collect();
     let mut spaced = String::new();

@@ -19,8 +19,8 @@ use crate::inventory::pools::is_host_address;
 use crate::plan::options::PlanOptions;
 use crate::plan::settings::{RANGES_FIELD, Setting, differing_settings};
 
-/// Maximum number of addresses that a published DHCP range may lack and that are taken for fixed hosts. If more are
-/// missing, the range itself was changed.
+/// Maximum number of addresses missing from a published DHCP range that are taken for fixed hosts. If more are missing,
+/// the range itself was changed.
 const GAP_ADDRESSES_MAX: usize = 1_024;
 
 pub(super) fn add_server_facts(

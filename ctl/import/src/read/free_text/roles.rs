@@ -175,8 +175,8 @@ impl<'a> FreeTextAddressCollector<'a> {
         &mut new[..count]
     }
 
-    /// Returns everything that was collected. An unambiguous range end whose other end was not found gets itself as its
-    /// `neighbor`, which stops the import.
+    /// Returns everything that was collected. An unpaired range end gets itself as its `neighbor`, which stops the
+    /// import, if its keyword is unambiguous and its key has no stem such as `lan`.
     pub(super) fn finish(mut self) -> Vec<FreeTextAddress<'a>> {
         for (index, end) in self.open_ends {
             let found = &mut self.addresses[index];

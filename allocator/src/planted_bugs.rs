@@ -27,7 +27,7 @@ macro_rules! bugs {
             /// All of them.
             pub const ALL: [Self; [$($name),+].len()] = [$(Self::$bug),+];
 
-            /// Its name.
+            /// The bug's name.
             pub fn name(self) -> &'static str {
                 match self {
                     $(Self::$bug => $name,)+

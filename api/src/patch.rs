@@ -115,7 +115,8 @@ impl PatchKeys {
     }
 }
 
-/// Parses a patch as the object's create request. `required` lists the strings that the request needs but a patch may omit.
+/// Parses a merge patch into `T`, the object's create request, which has the same fields. Also returns the keys that the
+/// patch states. `required` names the string fields that `T` needs but a patch may omit; they default to an empty string.
 pub(crate) fn decode_merge_patch<T: DeserializeOwned>(
     body: &[u8],
     fields: Fields,

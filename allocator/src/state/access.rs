@@ -363,8 +363,8 @@ pub(super) fn record_credential_uses(txn: &mut Txn<'_>, uses: &[(u64, u64)]) -> 
             continue;
         };
         let credential = credential_by_id(store, id);
-        // Once wall time has been corrected, cap the time of the use at the present, because the use may have been
-        // dated before the correction.
+        // Once wall time has been corrected, cap the time of the credential's use at the present, because a clock
+        // that was still ahead may have supplied that time.
         let is_corrected = !store.meta().corrections.is_empty();
         let latest_ms = is_corrected.then(|| store.clock().wall_ms());
         let at_ms = latest_ms.unwrap_or(u64::MAX).min(*at_ms);

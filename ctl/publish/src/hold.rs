@@ -13,7 +13,7 @@ use crate::warning::listed;
 
 const SHOWN_MAX: usize = 50;
 
-/// The subnets that keep their old data in the files, each with the first reason that was found.
+/// The subnets whose changes are not published, each with the first problem that was found to prevent publishing.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Holds(BTreeMap<Prefix, HoldReason>);
 

@@ -157,8 +157,8 @@ fn assign_allocations_to_pools(
     Ok(())
 }
 
-/// Adds the blocks of the drafted child pools to their parents' `arrivals`. Returns the allocations that the drafted
-/// and removed pools have in their parents before the change.
+/// Adds the blocks of each child pool that the plan creates or changes to `arrivals`, the blocks that each parent will
+/// receive. Returns the allocations that the changed and removed pools have in their parents before the change.
 fn assign_child_blocks_to_parents(
     store: &Store,
     plan: &ValidatedPlan,

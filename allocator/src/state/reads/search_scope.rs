@@ -136,8 +136,8 @@ impl SlotSet {
         Self(vec![0; words.expect("a table fits into memory")])
     }
 
-    /// Inserts the slot of each entry, and returns the key of the last entry. Skips slots beyond the set's capacity,
-    /// because those are newer than the search's snapshot.
+    /// Inserts the table slot of each entry, and returns the key of the last entry. The set is sized for the table at
+    /// the search's snapshot, so a slot beyond its capacity holds a newer record, and is skipped.
     fn insert_all<K>(&mut self, entries: impl Iterator<Item = (K, u32)>) -> Option<K> {
         let mut last = None;
         for (key, slot) in entries {

@@ -10,8 +10,8 @@ use crate::text::address::is_malformed_address;
 use crate::text::status_words::is_empty_or_placeholder;
 
 impl Sheet {
-    /// Returns the rows among `own` that could be the title or the headings of another table: rows of words, with
-    /// addresses below them.
+    /// Returns the rows of a table that could be the title or the headings of another table, because they have text but
+    /// no address, and rows with addresses follow them. `own` yields the indexes of the table's rows.
     pub(crate) fn subheadings(
         &self,
         own: impl DoubleEndedIterator<Item = usize>,

@@ -1,4 +1,4 @@
-//! Resolves the cells of tables into facts, in phases that each turn one type into the next.
+//! Resolves the cells of tables into facts, such as networks and hosts, in phases that each turn one type into the next.
 //!
 //! ```text
 //! ImportTables -- read_entries --> Entries -- assign_addresses --> Assignment -- TableFacts::new --> TableFacts
@@ -10,10 +10,13 @@
 //! need the pool of each address, including the pools that the import will create. [`assign_addresses`] decides which row gets
 //! each address. The checks read that [`Assignment`] and may stop the import. [`TableFacts`] yields the facts row by row.
 //!
+//! The phases keep four rules:
+//!
 //! 1. All tables of an import are resolved together, before anything is changed.
-//! 2. Every address that is in a cell and in a pool becomes a claim, a gateway or a reservation, unless its row is skipped as
-//!    unused or the cell only refers to the address. Otherwise [`coverage`] stops the import. [`accounting`] stops it for an
-//!    address that no row has received, even outside the pools, and [`leasable`] for one that a DHCP server could lease.
+//! 2. Every address that is in a cell and in a pool becomes a claim, a gateway or a reservation, or [`coverage`] stops the
+//!    import. Rows that are skipped as unused are exempt, and so are cells that refer to an address without assigning it.
+//!    [`accounting`] stops the import for an address that no row has received, even outside the pools, and [`leasable`] for
+//!    an address that a DHCP server could lease.
 //! 3. A cell that could be a range yields the whole range, or stops the import; see [`range_cells`].
 //! 4. Every address goes to one row. A range is claimed around the hosts in it.
 

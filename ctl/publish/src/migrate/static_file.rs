@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 #[derive(Debug)]
 pub(super) struct StaticFileDraft<'a> {
     pub(super) path: &'a Path,
-    /// The file's content, with one character for each byte (`ctl_servers::source`).
+    /// The file's content. Each character stands for one byte, so that text in any encoding is copied unchanged; see
+    /// `ctl_servers::source`.
     pub(super) text: String,
     /// The original file, if it contains credentials. A new static file then gets the original's owner and mode, unless
     /// the original is world-readable.

@@ -93,3 +93,18 @@ async fn recovery_restores_inherited_routes_and_reports_what_it_keeps() -> Resul
     }
     Ok(())
 }
+
+/// In the first history, a block in its grace period contains a reservation from the backup. In the others, a pool's new
+/// DHCP range overlaps a child pool that the recovery deletes, and the dry run must not report a conflict.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn recovery_replaces_what_is_in_the_way_of_released_blocks_and_dhcp_ranges() -> Result<()> {
+    let cluster = TestCluster::unstarted(1, &[], None)?
+        .start_and_wait()
+        .await?;
+    for seed in [1_799_416_494, 1_799_416_257, 1_799_416_441, 777_102] {
+        assert_no_failures(
+            &exports::check_recovery_from_exports(&cluster, seed..seed + 1, 8).await?,
+        );
+    }
+    Ok(())
+}

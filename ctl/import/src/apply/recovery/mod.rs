@@ -20,6 +20,7 @@ use ipam_types::name::Name;
 
 use self::target::Target;
 use crate::plan::recovery::differences::{RecoveryClaim, RecoveryDiff};
+use crate::plan::recovery::evidence::is_released;
 use crate::plan::recovery::outdated::networks;
 use crate::plan::recovery::policy::Refusal;
 use crate::plan::recovery::report::{RecoveryChange, RecoveryReportRow};
@@ -174,7 +175,12 @@ async fn create_claims(
         let line = &mut plan.lines[wanted.line];
         match outcome {
             Err(refusal) if wanted.is_met_by(&refusal) => {
-                "reserved already".clone_into(&mut line.detail);
+                line.detail = if is_released(&claim) && !wanted.is_covered_by(&refusal) {
+                    "gets no grace period, because a part of the block is taken"
+                } else {
+                    "reserved already"
+                }
+                .to_owned();
             }
             Err(refusal) => refuse(line, Some(refusal)),
             Ok(pool) => {

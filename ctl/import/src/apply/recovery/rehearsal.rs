@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::address_range;
 use api::fields::{ClaimTarget, Labels, PoolRef};
 use api::problem::Code;
 use api::requests::{BatchOperation, ClaimCreate, PoolCreate};
@@ -14,6 +15,7 @@ use ipam_types::command::Range;
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
 use ipam_types::view::Phase;
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::batches::{BATCH_OPERATIONS_MAX, release_operation, send_in_batches};
@@ -44,6 +46,8 @@ pub(crate) struct Rehearsal<'a> {
     /// another state.
     changed: BTreeSet<String>,
     has_deleted: bool,
+    /// The blocks of the child pools that would have been deleted, by their parent.
+    deleted_children: BTreeMap<String, Vec<Range>>,
     /// The blocks of the new pools and claims, by the pool that they are in.
     added: BTreeMap<String, Vec<Range>>,
     new_children: BTreeMap<String, Vec<(Prefix, String)>>,
@@ -62,6 +66,7 @@ impl<'a> Rehearsal<'a> {
             result: Inventory::new(plan.inventory.index.clone()),
             changed: BTreeSet::new(),
             has_deleted: false,
+            deleted_children: BTreeMap::new(),
             added: BTreeMap::new(),
             new_children: BTreeMap::new(),
             released: BTreeSet::new(),
@@ -232,7 +237,12 @@ impl<'a> Rehearsal<'a> {
 impl Target for Rehearsal<'_> {
     async fn delete_pool(&mut self, pool: &Pool) -> Result<(), CliError> {
         self.has_deleted = true;
-        self.changed.insert(shown(pool.parent.as_ref()));
+        let parent = shown(pool.parent.as_ref());
+        self.changed.insert(parent.clone());
+        self.deleted_children
+            .entry(parent)
+            .or_default()
+            .extend(pool.allocated_cidrs().map(Range::from));
         Ok(())
     }
 
@@ -276,8 +286,20 @@ impl Target for Rehearsal<'_> {
     }
 
     async fn edit_pool(&mut self, pool: &Name, patch: &Value) -> Result<Option<Refusal>, CliError> {
-        let outcome = pool_outcome(self.client.pool_edit(self.tenant, pool, patch, None).await)?;
-        Ok(outcome.map(|it| self.remember_pool(it)).err())
+        // The nodes still have the deleted child pools, and would refuse a DHCP range that overlaps them. So let a node
+        // check only the other parts of the ranges, and put the whole ranges into the result.
+        let deleted = self.deleted_children.get(pool.as_str());
+        let ranges = deleted.and_then(|_| Vec::<String>::deserialize(&patch["dhcpRanges"]).ok());
+        let mut patch = patch.clone();
+        if let Some((ranges, deleted)) = ranges.as_ref().zip(deleted) {
+            patch["dhcpRanges"] = ranges_without(ranges, deleted).into();
+        }
+        let outcome = pool_outcome(self.client.pool_edit(self.tenant, pool, &patch, None).await)?;
+        let remember = |mut edited: Pool| {
+            edited.dhcp_ranges = ranges.unwrap_or(edited.dhcp_ranges);
+            self.remember_pool(edited);
+        };
+        Ok(outcome.map(remember).err())
     }
 
     async fn restore_reserved(
@@ -405,6 +427,17 @@ impl Target for Rehearsal<'_> {
         };
         Ok(find_free_evidence(&self.result, held, evidence))
     }
+}
+
+/// Returns the parts of `ranges` outside the `holes`. Text that is not a range is kept, so that a node refuses it.
+fn ranges_without(ranges: &[String], holes: &[Range]) -> Vec<String> {
+    let parts = |text: &String| match address_range(text) {
+        Some(range) => (range.without(holes.iter().copied()).iter())
+            .map(ToString::to_string)
+            .collect(),
+        None => vec![text.clone()],
+    };
+    ranges.iter().flat_map(parts).collect()
 }
 
 fn taken(block: Prefix, holder: &str) -> Refusal {

@@ -313,15 +313,16 @@ impl RecoveryClaim {
     /// them not to be free.
     pub(crate) fn is_met_by(&self, refusal: &Refusal) -> bool {
         let (origin, reserved_as) = (&self.location.origin, refusal.reserved_as.as_deref());
-        let is_covered = self
-            .location
-            .cidr
-            .parse()
-            .is_ok_and(|it: Prefix| Range::from(it).without(refusal.taken).is_empty());
         (self.is_implied && refusal.taken.is_some())
             || (!origin.names_holder() && reserved_as.is_some_and(|it| it != "FormerDhcpRange"))
             || (origin.is_dynamic_range()
-                && is_covered
+                && self.is_covered_by(refusal)
                 && matches!(reserved_as, Some("DhcpRange" | "Gateway")))
+    }
+
+    /// Whether the addresses that a refusal names as taken include the row's whole block.
+    pub(crate) fn is_covered_by(&self, refusal: &Refusal) -> bool {
+        let block = self.location.cidr.parse::<Prefix>();
+        block.is_ok_and(|it| Range::from(it).without(refusal.taken).is_empty())
     }
 }

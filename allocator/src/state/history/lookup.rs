@@ -358,7 +358,9 @@ fn had_allocation_inside(
             ..asked
         },
     );
-    let guests = guests_among(store, &around, owner);
+    let mut guests = guests_among(store, &around, owner);
+    // The pool's owner may itself be a guest, and may have split its pool into child pools that now lie inside the block.
+    guests.extend((owner != asked.tenant).then(|| owner.clone()));
     for space in later_spaces(store, asked) {
         collect_allocations_inside(store, PastQuery { space, ..asked }, owner, &mut live);
         for tenant in &guests {

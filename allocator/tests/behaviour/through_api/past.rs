@@ -68,3 +68,17 @@ fn a_block_was_held_in_part_although_a_guest_has_moved_that_part_since() {
     let past = now.lookup_at(&tenant, &space, block, Moment::Revision(then));
     assert!(past.unwrap().lookup.held_in_part);
 }
+
+#[test]
+fn a_block_was_held_in_part_although_a_guest_has_split_its_shared_pool_since() {
+    let carved = "edit lan {'sharedWith':['guest']}
+        guest: pool g {'parent':{'tenant':'acme','name':'lan'},'cidr':'10.3.0.64/26','sharedWith':['acme']}
+        guest: claim host {'pool':'g','cidr':'10.3.0.70'}";
+    let [tenant, space] = ["acme", "default"].map(|it| Name::new(it).unwrap());
+    let (then, block) = (check(carved), "10.3.0.64/27".parse().unwrap());
+    let read = then.lookup(&tenant, &space, block).unwrap();
+    assert!(read.held_in_part);
+    let now = check(&format!("{carved}\nguest: split g {{'prefixLength':28}}"));
+    let past = now.lookup_at(&tenant, &space, block, Moment::Revision(then.revision()));
+    assert_eq!(past.unwrap().lookup, read);
+}

@@ -4,7 +4,7 @@
 //! pool of another time. The pools' own events are used to correct the name. For a pool without events, the
 //! allocations' records are taken as they are.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use api::views::{LoggedAllocation, LoggedPool, WatchType};
@@ -31,6 +31,9 @@ pub(crate) struct PoolEvents {
     nearest: BTreeMap<(PoolName, bool, usize), (u64, Option<LoggedPool>)>,
     /// For each pool with a change whose values were not recorded, the sequence number of the last event of that kind.
     unrecorded: BTreeMap<PoolName, u64>,
+    /// The pools that were deleted after the queried moment, in an event without values. Later events with such a name
+    /// describe another pool.
+    deleted: BTreeSet<PoolName>,
     /// The old and the new name of each renamed pool, by the sequence number of the rename's first event. `renaming`
     /// holds a rename whose second event, with the new name, has not been read yet.
     renames: BTreeMap<u64, [PoolName; 2]>,
@@ -61,7 +64,9 @@ impl PoolEvents {
                 event.kind,
                 WatchType::PoolRenamed | WatchType::PoolSplit | WatchType::PoolMerged
             );
-            if ends_name || (is_after && event.kind != WatchType::PoolDeleted) {
+            if is_after && event.kind == WatchType::PoolDeleted {
+                self.deleted.insert(name);
+            } else if ends_name || is_after {
                 let last = self.unrecorded.entry(name).or_default();
                 *last = seq.max(*last);
             }
@@ -77,6 +82,9 @@ impl PoolEvents {
                     .map(|(seq, old)| (seq, [old, name.clone()])),
             ),
             _ => {}
+        }
+        if is_after && self.deleted.contains(&name) {
+            return Some(());
         }
         let key = (name, is_after, self.run);
         match (&before, &after, is_after) {

@@ -365,3 +365,33 @@ fn later_recovery_release_or_move_makes_holder_unknown() {
         assert_eq!(archive.holders_at_times(1, &[20, 250]), "c1 ?");
     }
 }
+
+/// Before state version 6, a pool's events did not have its values.
+#[test]
+fn later_pool_with_the_same_name_does_not_hide_an_earlier_one() {
+    let child = |generation, since| {
+        let mut child = allocation_json(8, generation, since);
+        (child["purpose"], child["holder"]) = (json!("Child"), json!("child"));
+        child
+    };
+    let mut deleted = event_json(20, "poolDeleted", &child(1, 10));
+    deleted["frees"] = json!(true);
+    let mut created_again = event_json(30, "poolCreated", &child(2, 30));
+    created_again["poolChange"] = json!({ "after": { "space": "default", "cidrs": ["10.0.0.8/32"], "parent": "allocation" } });
+    let created = event_json(10, "poolCreated", &child(1, 10));
+    let archive = TestArchive::new(&[created, deleted, created_again], 40);
+    for second in [15, 35] {
+        let request = LookupRequest {
+            tenant: Name::new("t").unwrap(),
+            space: Name::new("default").unwrap(),
+            cidr: "10.0.0.8/32".parse().unwrap(),
+            at: Moment::Time(time_at_second(second).0),
+        };
+        let found = lookup(archive.0.path(), &request).unwrap().lookup;
+        assert_eq!(
+            json!(found.pools),
+            json!(["allocation", "child"]),
+            "at {second}"
+        );
+    }
+}

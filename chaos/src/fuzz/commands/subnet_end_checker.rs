@@ -4,6 +4,7 @@
 use allocator::State;
 use allocator::answer::{Answer, Outcome};
 use allocator::command::{Command, Placement, Range};
+use allocator::edit::PoolChange;
 use allocator::name::Name;
 use allocator::prefix::{Address, Prefix};
 use allocator::view::{ClaimView, PoolView};
@@ -54,6 +55,7 @@ impl SubnetEndChecker {
                 end.is_guarded_by(pool)
                     && (pool.spec.all_addresses
                         || is_leased
+                        || ends_last_protection(command, pool, end.address)
                         || may_free_former_addresses(command, answer, pool))
             };
             // A router is reconfigured when its subnet changes.
@@ -185,4 +187,18 @@ fn subnet_ends(subnet: Prefix) -> impl Iterator<Item = Address> {
     let broadcast = subnet.first().is_ipv4().then(|| subnet.last());
     let ends = [subnet.first()].into_iter().chain(broadcast);
     ends.filter(move |_| subnet.length() + 1 < subnet.family().bits())
+}
+
+/// Whether a command turns off `usableOnly` in a pool that already had no gateway for the address. Only that setting
+/// still protected the subnet's ends, so the operator means to free them.
+fn ends_last_protection(command: &Command, pool: &PoolView, address: Address) -> bool {
+    let Command::PoolEdit(edit) = command else {
+        return false;
+    };
+    let changes_gateway = |change| matches!(change, &PoolChange::Gateway(_));
+    (edit.tenant.clone(), edit.pool.clone()) == pool_key(pool)
+        && edit.changes.contains(&PoolChange::UsableOnly(false))
+        && !edit.changes.iter().any(changes_gateway)
+        && (pool.cidrs.iter())
+            .any(|block| block.cidr.contains_address(address) && block.gateway.is_none())
 }

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
 use cluster_tests::http::Connection;
 use cluster_tests::terminal::{IpamctlTerminal, check_same_contents};
+use serde_json::Value;
 
 use crate::fuzz::commands::{
     self, CommandHistoryOptions, GUEST_TENANT, OWNER_TENANT, TenantRequest,
@@ -102,9 +103,20 @@ pub async fn check_recovery_from_exports(
             tenant,
         ));
     }
+    let mut failures = Vec::new();
     let restored = terminal.start_restored_cluster("backup").await?;
     terminal.switch_to(&restored);
-    let mut failures = Vec::new();
+    for (seed, files, original, tenant) in &originals {
+        let result = check_grace_periods(&terminal, tenant, files, original).await;
+        failures.extend(
+            result
+                .err()
+                .map(|error| format!("IPAM_SEED={seed}: {error:#}")),
+        );
+    }
+    drop(restored);
+    let restored = terminal.start_restored_cluster("backup").await?;
+    terminal.switch_to(&restored);
     for (seed, files, original, tenant) in originals {
         let check = async {
             check_outdated_export(&terminal, &tenant)?;
@@ -136,6 +148,45 @@ pub async fn check_recovery_from_exports(
         );
     }
     Ok(failures)
+}
+
+/// Recovers a tenant without `--release-unlisted`. If that succeeds, each block that the original has released must be
+/// released here too, unless the report says that the block gets no grace period.
+async fn check_grace_periods(
+    terminal: &IpamctlTerminal,
+    tenant: &str,
+    files: &str,
+    original: &BTreeSet<String>,
+) -> Result<()> {
+    let exported = released_blocks(original);
+    if exported.is_empty() {
+        return Ok(());
+    }
+    let report = terminal.run(tenant, &format!("cluster recover {files}"))?;
+    if report.code != 0 {
+        return Ok(());
+    }
+    let recovered = released_blocks(&terminal.tenant_contents(tenant).await?);
+    for (pool, block) in exported.difference(&recovered) {
+        let is_reported = report.stdout.lines().any(|line| {
+            line.split_whitespace().nth(1) == Some(block) && line.contains("gets no grace period")
+        });
+        ensure!(
+            is_reported,
+            "{block} in {pool} has lost its grace period: {report:?}"
+        );
+    }
+    Ok(())
+}
+
+/// The pool and the block of each released claim in a tenant's contents.
+fn released_blocks(contents: &BTreeSet<String>) -> BTreeSet<(String, String)> {
+    let released = contents.iter().filter_map(|line| {
+        let claim: Value = serde_json::from_str(line).ok()?;
+        let field = |name| claim["status"][name].as_str().map(str::to_owned);
+        (field("phase")? == "Released").then_some((field("pool")?, field("allocatedCIDR")?))
+    });
+    released.collect()
 }
 
 /// Whether a pool that could not be replaced has another layout than in the export, another space, or the place of another pool.

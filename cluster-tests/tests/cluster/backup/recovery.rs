@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::http::Connection;
 use cluster_tests::tenant::Tenant;
+use cluster_tests::terminal::{IpamctlTerminal, check_same_contents};
 use cluster_tests::{TestCluster, binary, wait};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -350,6 +351,99 @@ async fn recovering_newer_generation_invalidates_generation_from_backup() -> Res
     let mut to = cluster.connection(1);
     tenant.release(&mut to, "web", generation).await?;
     ensure!(tenant.claims(&mut to).await?.contains_key("web"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn recovery_reports_a_released_block_that_gets_no_grace_period() -> Result<()> {
+    let (cluster, tenant, _) = restore_with_two_claims().await?;
+    let mut to = cluster.connection(1);
+    let late = json!({ "name": "late", "pool": "p", "cidr": "10.0.0.9/32", "recovery": true });
+    tenant.claim(&mut to, &late).await?.expect(201)?;
+    let export = "name,pool,cidr,owner,phase,generation,reclaimAt\n\
+        free,p,10.0.0.4/30,team,Released,8,2200-01-01T00:00:00Z\n\
+        taken,p,10.0.0.8/30,team,Released,9,2200-01-01T00:00:00Z\n";
+    for flags in [&["--dry-run"][..], &[]] {
+        let (code, text) = run_cluster_recover(&cluster, export, flags)?;
+        let reports = |block, detail| {
+            text.lines()
+                .any(|line| line.contains(block) && line.contains(detail))
+        };
+        ensure!(
+            code == 0
+                && reports("10.0.0.4/30", "in its grace period")
+                && reports("10.0.0.8/30", "gets no grace period"),
+            "{text}"
+        );
+    }
+    for (cidr, status) in [("10.0.0.5/32", 409), ("10.0.0.10/32", 201)] {
+        let claim = json!({ "name": "new", "pool": "p", "cidr": cidr });
+        tenant.claim(&mut to, &claim).await?.expect(status)?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn outdated_reservation_or_child_pool_does_not_cost_a_block_its_grace_period() -> Result<()> {
+    let (cluster, _) = start_cluster_with_pool(1).await?;
+    let mut terminal = IpamctlTerminal::new(&cluster)?;
+    terminal.run_ok(
+        TENANT,
+        "claim create wide --pool p --cidr 10.0.0.0/28 --reservation;
+        pool create child --parent p --cidr 10.0.0.32/28;
+        cluster backup backup;
+        claim release wide --yes;
+        pool delete child --yes;
+        claim create a --pool p --cidr 10.0.0.4/30 --owner a;
+        claim create b --pool p --cidr 10.0.0.36/30 --owner b;
+        claim release a --yes;
+        claim release b --yes",
+    )?;
+    let recover = format!("cluster recover {}", terminal.export(TENANT, "csv")?);
+    let original = terminal.tenant_contents(TENANT).await?;
+    let restored = terminal.start_restored_cluster("backup").await?;
+    terminal.switch_to(&restored);
+
+    for flags in ["--dry-run", ""] {
+        let report = terminal.run(TENANT, &format!("{recover} {flags}"))?;
+        ensure!(
+            report.code == 5
+                && report.stdout.contains("was wide at 10.0.0.0/28")
+                && report.stdout.contains("child pool at 10.0.0.32/28"),
+            "{report:?}"
+        );
+    }
+    terminal.run_ok(TENANT, &format!("pool delete child --yes; {recover}"))?;
+    check_same_contents(&original, &terminal.tenant_contents(TENANT).await?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn recovery_reports_the_grace_periods_that_addresses_in_use_end() -> Result<()> {
+    let (cluster, tenant, _) = restore_with_two_claims().await?;
+    let terminal = IpamctlTerminal::new(&cluster)?;
+    let rows = [0, 4, 8].map(|host| {
+        format!("old{host},p,10.0.0.{host}/30,team,Released,9{host},2200-01-01T00:00:00Z\n")
+    });
+    let headings = "name,pool,cidr,owner,phase,generation,reclaimAt\n";
+    terminal.write("export.csv", &format!("{headings}{}", rows.concat()))?;
+    // The backup has the claim `web`, and lacks `new`.
+    terminal.write("hosts.csv", "name,cidr\nweb,10.0.0.0\nnew,10.0.0.5\n")?;
+    let report = terminal.run_ok(TENANT, "cluster recover --keep-closed export.csv hosts.csv")?;
+    for (block, detail) in [
+        ("10.0.0.0/30", "gets no grace period"),
+        ("10.0.0.4/30", "gets no grace period"),
+        ("10.0.0.8/30", "in its grace period"),
+    ] {
+        let is_reported = |line: &str| line.contains(block) && line.contains(detail);
+        ensure!(report.lines().any(is_reported), "{block}: {report}");
+    }
+    let claims = tenant.claims(&mut cluster.connection(1)).await?;
+    ensure!(claims.keys().eq(["lan", "new", "web"]), "{claims:?}");
+
+    terminal.write("seen.txt", "10.0.0.9\n")?;
+    let report = terminal.run(TENANT, "cluster recover --from text seen.txt")?;
+    let warning = "ends the grace period of the whole block 10.0.0.8/30";
+    ensure!(report.stderr.contains(warning), "{report:?}");
     Ok(())
 }
 

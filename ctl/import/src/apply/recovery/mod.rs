@@ -175,12 +175,12 @@ async fn create_claims(
         let line = &mut plan.lines[wanted.line];
         match outcome {
             Err(refusal) if wanted.is_met_by(&refusal) => {
-                let detail = if is_released(&claim) && !wanted.is_covered_by(&refusal) {
-                    "gets no grace period, because a part of the block is taken"
+                // Whatever has taken a released block may end before the block's grace period would have.
+                line.detail = if is_released(&claim) {
+                    format!("gets no grace period: {}", refusal.detail)
                 } else {
-                    "reserved already"
+                    "reserved already".to_owned()
                 };
-                detail.clone_into(&mut line.detail);
             }
             Err(refusal) => refuse(line, Some(refusal)),
             Ok(pool) => {

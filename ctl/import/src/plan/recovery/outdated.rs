@@ -93,12 +93,24 @@ pub(crate) fn networks(cidrs: &[ResolvedCidr]) -> BTreeSet<(Prefix, Prefix, Opti
 /// Returns the conflict message for a pool whose layout differs from its export in `field`. `was_asked` is true if
 /// `--release-unlisted` is set and still has not replaced the pool.
 pub(crate) fn layout_conflict_advice(field: &str, was_asked: bool) -> String {
-    let other_way = if was_asked {
+    let other_way = replacement_advice(was_asked);
+    format!("the backup's pool differs in its {field}; repeat that change{other_way}")
+}
+
+/// Returns the conflict message for an exported block that overlaps `child`, the block of an outdated child pool.
+pub(crate) fn deleted_child_advice(child: Prefix, was_asked: bool) -> String {
+    let other_way = replacement_advice(was_asked);
+    format!(
+        "the backup has a child pool at {child}, which the old cluster had since deleted or moved; repeat that change{other_way}"
+    )
+}
+
+fn replacement_advice(was_asked: bool) -> &'static str {
+    if was_asked {
         ". Replacing the pool needs the export of the claims, and no pod, Node or recovered claim in the pool"
     } else {
         ", or add --release-unlisted to replace the pool"
-    };
-    format!("the backup's pool differs in its {field}; repeat that change{other_way}")
+    }
 }
 
 /// The merge patch that gives a pool the settings of its export, except for the layout fields.

@@ -13,7 +13,6 @@ use crate::inventory::claims::{
     ClaimSummary, Inventory, labelled_dns_name, labelled_macs, terraform_marker,
 };
 use crate::plan::recovery::evidence::is_released;
-use crate::plan::recovery::exports::is_of_other_cluster;
 use crate::plan::recovery::merge::{Verdict, stated_dns_name};
 use crate::plan::recovery::report::{RecoveryChange, describe_replaced_claims};
 use crate::plan::step::{RowRef, is_name_of_row};
@@ -67,7 +66,7 @@ impl<'a> RecoveryDiff<'a> {
             }
         }
         if is_released(&claim) {
-            return self.compare_released_row(location, claim, block, &blocking);
+            return self.compare_released_row(location, claim, &pool, block);
         }
         self.record_evidence(location, &claim, &pool, block);
         if !location.origin.names_holder() {
@@ -227,44 +226,6 @@ impl<'a> RecoveryDiff<'a> {
         (is_closed && is_newer)
             || (!is_updated
                 && ((is_closed && (has_other_mac || has_other_name)) || has_other_marker))
-    }
-
-    /// Handles an exported block in its grace period. It is not an error if a claim has already been recovered at that
-    /// block.
-    fn compare_released_row(
-        &mut self,
-        location: &RowRef,
-        claim: ClaimCreate,
-        block: Prefix,
-        blocking: &[&'a ClaimSummary],
-    ) {
-        self.mark_matched(blocking);
-        let is_own_export = location.origin.export.is_some()
-            && !is_of_other_cluster(&location.origin, self.recovery);
-        // A reservation from the backup would prevent the block's grace period, so release it unless it is newer than
-        // the row. A reservation that contains the whole block already protects its addresses, and only
-        // `--release-unlisted` releases it.
-        let may_release = |held: &ClaimSummary| {
-            is_own_export
-                && location.origin.generation >= Some(held.generation)
-                && (self.flags.release_unlisted || !held.block.contains(block))
-        };
-        let mut ended = blocking.to_vec();
-        ended.retain(|held| {
-            held.is_from_backup
-                && (!held.is_reservation || may_release(held))
-                && self.inventory.is_pool_closed_or_unknown(&held.pool)
-        });
-        self.ended_claims
-            .extend(ended.iter().map(|held| held.name.as_str()));
-        ended.retain(|held| held.is_reservation);
-        let detail = match describe_replaced_claims(&ended) {
-            replaced if replaced.is_empty() => "in its grace period".to_owned(),
-            replaced => format!("in its grace period; {replaced}"),
-        };
-        self.blockers.extend(ended);
-        let new = self.add_claim(location, claim, RecoveryChange::Add, detail);
-        (new.is_export, new.is_implied) = (true, true);
     }
 
     /// Compares a row that describes a range claim. A range claim holds a pool, so no ordinary claim can be in its way.

@@ -1,5 +1,6 @@
 //! Compares the rows of the files with the restored state. Changes nothing.
 
+mod grace;
 mod holders;
 mod listed;
 mod opening;
@@ -111,6 +112,9 @@ pub(crate) struct RecoveryDiff<'a> {
     matched_claims: BTreeSet<&'a str>,
     /// Names of the cluster's claims that a row replaces. A subset of `matched_claims`.
     ended_claims: BTreeSet<&'a str>,
+    /// The cluster's claims that overlap an exported block in its grace period. They join `matched_claims` only after
+    /// the last row, so that a later row can still confirm them.
+    claims_at_released_rows: Vec<&'a ClaimSummary>,
     /// The pools that a Terraform state describes.
     pub(crate) terraform_pools: BTreeSet<String>,
     /// Pools that are draining in the backup, but not according to their rows.
@@ -141,6 +145,7 @@ impl<'a> RecoveryDiff<'a> {
             mentioned_claims: unlisted::mentioned_claims(inventory, &evidence),
             evidence,
             ended_claims: BTreeSet::new(),
+            claims_at_released_rows: Vec::new(),
             terraform_pools: BTreeSet::new(),
             no_longer_draining: BTreeSet::new(),
             with_added_controllers: BTreeSet::new(),
@@ -186,6 +191,9 @@ impl<'a> RecoveryDiff<'a> {
             Reverse(self.inventory.pool_and_ancestors(pool.as_str()).count())
         });
         self.matched_claims.extend(&self.mentioned_claims);
+        self.matched_claims
+            .extend(self.claims_at_released_rows.iter().map(|it| &*it.name));
+        self.report_ended_grace_periods();
         self.compare_seen_macs();
         self.compare_sheet_vlans();
         self.notes
@@ -313,16 +321,15 @@ impl RecoveryClaim {
     /// them not to be free.
     pub(crate) fn is_met_by(&self, refusal: &Refusal) -> bool {
         let (origin, reserved_as) = (&self.location.origin, refusal.reserved_as.as_deref());
+        let is_covered = self
+            .location
+            .cidr
+            .parse()
+            .is_ok_and(|it: Prefix| Range::from(it).without(refusal.taken).is_empty());
         (self.is_implied && refusal.taken.is_some())
             || (!origin.names_holder() && reserved_as.is_some_and(|it| it != "FormerDhcpRange"))
             || (origin.is_dynamic_range()
-                && self.is_covered_by(refusal)
+                && is_covered
                 && matches!(reserved_as, Some("DhcpRange" | "Gateway")))
-    }
-
-    /// Whether the addresses that a refusal names as taken include the row's whole block.
-    pub(crate) fn is_covered_by(&self, refusal: &Refusal) -> bool {
-        let block = self.location.cidr.parse::<Prefix>();
-        block.is_ok_and(|it| Range::from(it).without(refusal.taken).is_empty())
     }
 }

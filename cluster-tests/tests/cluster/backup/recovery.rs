@@ -421,29 +421,38 @@ async fn outdated_reservation_or_child_pool_does_not_cost_a_block_its_grace_peri
 async fn recovery_reports_the_grace_periods_that_addresses_in_use_end() -> Result<()> {
     let (cluster, tenant, _) = restore_with_two_claims().await?;
     let terminal = IpamctlTerminal::new(&cluster)?;
-    let rows = [0, 4, 8].map(|host| {
-        format!("old{host},p,10.0.0.{host}/30,team,Released,9{host},2200-01-01T00:00:00Z\n")
-    });
-    let headings = "name,pool,cidr,owner,phase,generation,reclaimAt\n";
-    terminal.write("export.csv", &format!("{headings}{}", rows.concat()))?;
-    // The backup has the claim `web`, and lacks `new`.
-    terminal.write("hosts.csv", "name,cidr\nweb,10.0.0.0\nnew,10.0.0.5\n")?;
-    let report = terminal.run_ok(TENANT, "cluster recover --keep-closed export.csv hosts.csv")?;
-    for (block, detail) in [
-        ("10.0.0.0/30", "gets no grace period"),
-        ("10.0.0.4/30", "gets no grace period"),
-        ("10.0.0.8/30", "in its grace period"),
-    ] {
-        let is_reported = |line: &str| line.contains(block) && line.contains(detail);
-        ensure!(report.lines().any(is_reported), "{block}: {report}");
+    let released = [
+        ("p", "10.0.0.0/30", "gets no grace period"),
+        ("p", "10.0.0.4/30", "gets no grace period"),
+        ("p", "10.0.0.8/30", "in its grace period"),
+        ("nets", "10.4.0.0/24", "gets no grace period"),
+    ];
+    let mut export = "name,pool,cidr,owner,phase,generation,reclaimAt\n".to_owned();
+    for (at, (pool, block, _)) in released.iter().enumerate() {
+        writeln!(
+            export,
+            "old{at},{pool},{block},team,Released,9{at},2200-01-01T00:00:00Z"
+        )?;
+    }
+    terminal.write("export.csv", &export)?;
+    // The backup has `web`, and lacks `new`. The address of `inner` lies in `lan`, which the export shows to have ended.
+    let hosts = "name,cidr\nweb,10.0.0.0\nnew,10.0.0.5\ninner,10.4.0.7\n";
+    terminal.write("hosts.csv", hosts)?;
+    for flags in ["--dry-run", ""] {
+        let command = format!("cluster recover --keep-closed export.csv hosts.csv {flags}");
+        let report = terminal.run_ok(TENANT, &command)?;
+        for (_, block, detail) in released {
+            let is_reported = |line: &str| line.contains(block) && line.contains(detail);
+            ensure!(report.lines().any(is_reported), "{block}: {report}");
+        }
     }
     let claims = tenant.claims(&mut cluster.connection(1)).await?;
-    ensure!(claims.keys().eq(["lan", "new", "web"]), "{claims:?}");
+    ensure!(claims.keys().eq(["inner", "new", "web"]), "{claims:?}");
 
     terminal.write("seen.txt", "10.0.0.9\n")?;
-    let report = terminal.run(TENANT, "cluster recover --from text seen.txt")?;
-    let warning = "ends the grace period of the whole block 10.0.0.8/30";
-    ensure!(report.stderr.contains(warning), "{report:?}");
+    let report = terminal.run_ok(TENANT, "cluster recover --from text seen.txt")?;
+    let detail = "ends the grace period of all of 10.0.0.8/30";
+    ensure!(report.contains(detail), "{report}");
     Ok(())
 }
 

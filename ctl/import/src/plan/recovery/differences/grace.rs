@@ -8,6 +8,7 @@ use api::requests::ClaimCreate;
 use ipam_types::prefix::Prefix;
 
 use super::RecoveryDiff;
+use crate::inventory::claims::ClaimSummary;
 use crate::plan::recovery::evidence::is_released;
 use crate::plan::recovery::exports::is_of_other_cluster;
 use crate::plan::recovery::outdated::deleted_child_advice;
@@ -26,7 +27,7 @@ impl RecoveryDiff<'_> {
         block: Prefix,
     ) {
         let mut ended = self.inventory.overlapping(pool, block);
-        self.claims_at_released_rows.extend(&ended);
+        self.mark_matched(&ended);
         let is_own_export = location.origin.export.is_some()
             && !is_of_other_cluster(&location.origin, self.recovery);
         let is_outdated =
@@ -42,8 +43,9 @@ impl RecoveryDiff<'_> {
                 && (!held.is_reservation || is_outdated(held.generation))
                 && self.inventory.is_pool_closed_or_unknown(&held.pool)
         });
-        self.ended_claims
-            .extend(ended.iter().map(|held| held.name.as_str()));
+        let names = ended.iter().map(|held| held.name.as_str());
+        self.ended_claims.extend(names.clone());
+        self.ended_by_released_rows.extend(names);
         self.blockers
             .extend(ended.iter().filter(|held| held.is_reservation));
         let detail = match describe_replaced_claims(&ended) {
@@ -52,6 +54,13 @@ impl RecoveryDiff<'_> {
         };
         let new = self.add_claim(location, claim, RecoveryChange::Add, detail);
         (new.is_export, new.is_implied) = (true, true);
+    }
+
+    /// Whether a table's row must treat a claim of the backup as gone, because an exported block in its grace period
+    /// replaces that claim. The claim can then no longer hold the row's address. Exports are compared before tables.
+    pub(super) fn is_gone_for(&self, location: &RowRef, held: &ClaimSummary) -> bool {
+        location.origin.generation.is_none()
+            && self.ended_by_released_rows.contains(held.name.as_str())
     }
 
     /// Reports the grace periods that the rows of addresses in use will end. Must run after all rows were compared.
@@ -74,9 +83,11 @@ impl RecoveryDiff<'_> {
             let wider = (self.allocations.overlapping(&line.pool, block))
                 .find(|it| may_end_early && it.is_released() && !block.contains(it.block));
             if let Some(wider) = wider.map(|it| it.block) {
-                self.remarks.add("grace", location.origin.source.clone(), || {
-                    format!("warning: recording {block} ends the grace period of the whole block {wider}")
-                });
+                let separator = if line.detail.is_empty() { "" } else { "; " };
+                line.detail = format!(
+                    "{}{separator}ends the grace period of all of {wider}",
+                    line.detail
+                );
             }
         }
     }

@@ -48,7 +48,7 @@ impl<'a> RecoveryDiff<'a> {
         let pool =
             carved_from.unwrap_or_else(|| pool_for_claim_row(self.inventory, &claim, &name, block));
         self.cover_pool(&location.origin, &claim, &pool);
-        let blocking = self.inventory.overlapping(&pool, block);
+        let mut blocking = self.inventory.overlapping(&pool, block);
         match verdict {
             None => {}
             Some(Verdict::Merged) => {
@@ -75,6 +75,7 @@ impl<'a> RecoveryDiff<'a> {
         if claim.exported.is_none() {
             inherit_placement(&mut claim, block, &blocking);
         }
+        blocking.retain(|held| !self.is_gone_for(location, held));
         if location.origin.is_dynamic_range()
             && blocking.is_empty()
             && self.is_in_dhcp_range(&pool, block)
@@ -124,6 +125,7 @@ impl<'a> RecoveryDiff<'a> {
     ) {
         let name = claim.name.clone().unwrap_or_default();
         let mut blocking = self.inventory.overlapping(pool, block);
+        blocking.retain(|held| !self.is_gone_for(location, held));
         self.listed.settle_macs(location, &claim, pool, block);
         match self
             .listed
@@ -224,6 +226,7 @@ impl<'a> RecoveryDiff<'a> {
             && terraform_marker(&claim.annotations)
                 .is_some_and(|it| Some(it) != held.marker.as_ref());
         (is_closed && is_newer)
+            || self.is_gone_for(location, held)
             || (!is_updated
                 && ((is_closed && (has_other_mac || has_other_name)) || has_other_marker))
     }

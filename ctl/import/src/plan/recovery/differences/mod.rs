@@ -112,9 +112,8 @@ pub(crate) struct RecoveryDiff<'a> {
     matched_claims: BTreeSet<&'a str>,
     /// Names of the cluster's claims that a row replaces. A subset of `matched_claims`.
     ended_claims: BTreeSet<&'a str>,
-    /// The cluster's claims that overlap an exported block in its grace period. They join `matched_claims` only after
-    /// the last row, so that a later row can still confirm them.
-    claims_at_released_rows: Vec<&'a ClaimSummary>,
+    /// Names of the backup's claims that an exported block in its grace period replaces. A subset of `ended_claims`.
+    ended_by_released_rows: BTreeSet<&'a str>,
     /// The pools that a Terraform state describes.
     pub(crate) terraform_pools: BTreeSet<String>,
     /// Pools that are draining in the backup, but not according to their rows.
@@ -145,7 +144,7 @@ impl<'a> RecoveryDiff<'a> {
             mentioned_claims: unlisted::mentioned_claims(inventory, &evidence),
             evidence,
             ended_claims: BTreeSet::new(),
-            claims_at_released_rows: Vec::new(),
+            ended_by_released_rows: BTreeSet::new(),
             terraform_pools: BTreeSet::new(),
             no_longer_draining: BTreeSet::new(),
             with_added_controllers: BTreeSet::new(),
@@ -191,8 +190,6 @@ impl<'a> RecoveryDiff<'a> {
             Reverse(self.inventory.pool_and_ancestors(pool.as_str()).count())
         });
         self.matched_claims.extend(&self.mentioned_claims);
-        self.matched_claims
-            .extend(self.claims_at_released_rows.iter().map(|it| &*it.name));
         self.report_ended_grace_periods();
         self.compare_seen_macs();
         self.compare_sheet_vlans();

@@ -17,7 +17,7 @@ use crate::plan::recovery::merge::{Verdict, stated_dns_name};
 use crate::plan::recovery::report::{RecoveryChange, describe_replaced_claims};
 use crate::plan::step::{RowRef, is_name_of_row};
 
-impl<'a> RecoveryDiff<'a> {
+impl RecoveryDiff<'_> {
     /// Compares a row that describes a claim with the restored state, and records the resulting change or conflict.
     pub(crate) fn compare_claim_row(
         &mut self,

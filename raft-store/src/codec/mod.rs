@@ -349,6 +349,23 @@ mod tests {
     }
 
     #[test]
+    fn field_of_a_version_with_two_digits_is_versioned() {
+        /// A field of version 10 that is set, as `allocator::versioned` marks it.
+        #[derive(Debug, PartialEq, Serialize, Deserialize)]
+        #[serde(rename = "+10")]
+        struct V10Record(Option<u8>);
+
+        impl Record for V10Record {
+            const VERSION: u8 = 10;
+            const SIZE_MAX: usize = 1_024;
+        }
+
+        let bytes = encode(&V10Record(Some(7))).unwrap();
+        assert_eq!(bytes[..RECORD_PREFIX_BYTES], [FORMAT, 10]);
+        assert_eq!(decode::<V10Record>(&bytes).unwrap(), V10Record(Some(7)));
+    }
+
+    #[test]
     fn records_match_their_golden_bytes() {
         crate::codec::golden::check_golden_file::<allocator::command::Entry>();
         crate::codec::golden::check_golden_file::<EntryRecord>();

@@ -44,14 +44,13 @@ pub struct VersionMarker {
 
 impl VersionMarker {
     /// Parses a newtype's name as a marker; `None` for an ordinary newtype, whose name never begins with `+` or `-`.
+    #[inline]
     pub fn parse(name: &str) -> Option<Self> {
-        match name.as_bytes() {
-            [sign @ (b'+' | b'-'), digit] => Some(Self {
-                since_version: digit.saturating_sub(b'0'),
-                is_set: *sign == b'+',
-            }),
-            _ => None,
-        }
+        let version = name.strip_prefix(['+', '-'])?;
+        Some(Self {
+            since_version: version.parse().ok()?,
+            is_set: name.starts_with('+'),
+        })
     }
 }
 

@@ -9,7 +9,8 @@
 //! | 5 | `VersionedRule::GatewaysAreReserved`, `VersionedRule::UnusableAddressesAreSkipped`, `VersionedRule::RetryMatchesRecoveredClaim`, `VersionedRule::AliasResolvedByBlock`, `VersionedRule::OriginsKeepUidsStable`, `VersionedRule::PodsRecoverWithoutRestore`, `VersionedRule::ClaimsMoveBetweenPools`. Imports of exported pools and claims. Renames and moves of claims. |
 //! | 6 | `VersionedRule::MarksAreTyped`, `VersionedRule::NextHopsAreGateways`, `VersionedRule::GatewaysAvoidHolders`, `VersionedRule::EditKeepsUnchangedCidrs`, `VersionedRule::OwnBlockReturnsFirst`, `VersionedRule::GuestsReclaimMovedBlocks`, `VersionedRule::NewRootsStartClosed`, `VersionedRule::ReplacedValuesAreKept`, `VersionedRule::MergeJoinsEqualExclusions`, `VersionedRule::PoolContentIsDated`, `VersionedRule::PoolsReportFullness`. DHCP ranges, claims of routers and of fixed hosts in a range, returns by name. Roll calls, and details in the reports of hosts. Roles that are limited to pools, and bindings that name their JWT claim. |
 //! | 7 | A restore records up to when its state is complete, and the pools written last. The manager `LoadBalancers`, the `controllers` of a pool, `Command::SliceWrite`, `VersionedRule::NodeRoleEditsMetadata`, `VersionedRule::ReportedSubnetsKeepTheirEnds`, `VersionedRule::PoolsHaveVlans`, `VersionedRule::NameServersAreSkipped`, `VersionedRule::WidenedSubnetsKeepTheirEnds`, `VersionedRule::ExhaustionNamesDhcpRange`, `VersionedRule::TakenInBlocksReturnOutsideAliases`. |
-//! | 8 | `VersionedRule::ChangedSubnetsKeepTheirEnds`, `VersionedRule::InheritedVlansAreTaken`, `VersionedRule::MergeAdoptsEveryVlan`. Unreleased, so new rules and fields belong here. |
+//! | 8 | `VersionedRule::ChangedSubnetsKeepTheirEnds`, `VersionedRule::InheritedVlansAreTaken`, `VersionedRule::MergeAdoptsEveryVlan`. |
+//! | 9 | Unreleased, so new rules and fields belong here. |
 //!
 //! A log entry activates a version, so all nodes switch at the same command, and replaying the log gives the original
 //! results. Until that entry, everything that is stored or sent is the same as in the previous version.
@@ -23,7 +24,7 @@ use crate::planted_bugs;
 pub use crate::versioned::FIRST;
 
 /// The newest version that this binary knows.
-pub const NEWEST: u32 = 8;
+pub const NEWEST: u32 = 9;
 
 macro_rules! rules {
     ($($(#[doc = $doc:literal])+ $rule:ident => $version:literal,)+) => {

@@ -95,7 +95,7 @@ fn unknown_directory_format_is_rejected() {
         &host,
         host.options(),
         &expect![
-            "the data directory /node/data has format 99, but this binary supports formats 2 to 9; use the version of ipamd that wrote it"
+            "the data directory /node/data has format 99, but this binary supports formats 2 to 10; use the version of ipamd that wrote it"
         ],
     );
 }

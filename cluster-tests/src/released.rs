@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use serde::de::DeserializeOwned;
 
 /// The version of the previous release.
-pub const PREVIOUS_VERSION: &str = "0.6.0";
+pub const PREVIOUS_VERSION: &str = "0.7.0";
 
 /// The binaries of a release.
 #[derive(Debug, Clone)]

@@ -293,8 +293,8 @@ async fn check_new_state_is_refused(cluster: &TestCluster, old: &str) -> Result<
     if old == "0.2.0" {
         return super::plans::expect_plan_changes_refused(&mut connection, "upgrade").await;
     }
-    // No request needs state version 8.
-    if old == "0.6.0" {
+    // No request needs state version 9.
+    if old == "0.7.0" {
         return Ok(());
     }
     let ranges = json!({ "name": "q", "cidrs": ["10.0.0.0/24"], "dhcpRanges": ["10.0.0.128/26"] });

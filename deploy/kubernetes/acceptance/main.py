@@ -276,7 +276,7 @@ def parse():
         default=WORKSPACE / "target" / "release",
         help="folder with ipamd, ipamctl, ipam-cni and ipam-kube [default: target/release of the workspace]",
     )
-    parser.add_argument("--before", help="folder with the binaries of 0.6.0; with --kubeconfig the name of its image")
+    parser.add_argument("--before", help="folder with the binaries of 0.7.0; with --kubeconfig the name of its image")
     parser.add_argument("--tools", type=path, help="install Kubernetes and Helm there, and keep them for the next run")
     parser.add_argument("--pause", action="store_true", help="keep the cluster running after a failure")
     parser.add_argument("--compose", action="store_true", help="containers of ../../compose.yaml by Docker, no pods")

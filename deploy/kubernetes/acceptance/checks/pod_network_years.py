@@ -28,7 +28,7 @@ from .installation import (
 from .pod_record import addresses_in_use, check_record, check_ring, pod_ips
 from .requests import Failed, NotPossible
 
-PREVIOUS, PREVIOUS_COMMIT = "0.6.0", "801e5615af1b5ba3b0b81b8f4aeb0213f5f88aaf"
+PREVIOUS, PREVIOUS_COMMIT = "0.7.0", "a5803d1a0c4abe3efb0786f50f14bd85727f4ab5"
 WEB = {f"web-{node[-1]}": node for node in NODES}
 TIMEOUT = f"--timeout={PATIENCE}s"
 SMALL_RANGE = ("podNetwork.cidr=10.244.1.128/25", "podNetwork.blockLength=28")

@@ -14,6 +14,10 @@ use raft_store::env::{Env, RealEnv};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+/// The last entry and the last mark of each continuous backup, as the release's `ipamd verify` prints them.
+const LOG_END_OF_0_6_0: [&str; 2] = ["entry 172", "up to 2027-01-04T13:50:43.966Z"];
+const LOG_END_OF_0_7_0: [&str; 2] = ["entry 194", "up to 2027-01-09T10:41:36.772Z"];
+
 /// Responses by path.
 type RecordedReleaseResponses = BTreeMap<String, Value>;
 
@@ -151,6 +155,12 @@ async fn data_of_0_6_0_gives_the_same_responses_and_digests() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_of_0_7_0_gives_the_same_responses_and_digests() -> Result<()> {
+    let data = ReleasedData("0.7.0");
+    check_released_data(data, &data.json("tokens.json")?).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backup_of_0_2_0_is_restored_without_loss() -> Result<()> {
     check_released_backup(ReleasedData("0.2.0"), 71).await
 }
@@ -176,14 +186,27 @@ async fn backup_of_0_6_0_is_restored_without_loss() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_of_0_7_0_is_restored_without_loss() -> Result<()> {
+    check_released_backup(ReleasedData("0.7.0"), 161).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn continuous_backup_of_0_6_0_is_restored_without_loss() -> Result<()> {
-    let data = ReleasedData("0.6.0");
+    check_continuous_backup(ReleasedData("0.6.0"), LOG_END_OF_0_6_0).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn continuous_backup_of_0_7_0_is_restored_without_loss() -> Result<()> {
+    check_continuous_backup(ReleasedData("0.7.0"), LOG_END_OF_0_7_0).await
+}
+
+async fn check_continuous_backup(data: ReleasedData, end: [&str; 2]) -> Result<()> {
     let lists = data.json("continuous.json")?;
     for backup in ["continuous", "replayed.backup"].map(|name| data.file(name)) {
-        check_end_of_0_6_0_log(&backup)?;
+        check_end_of_log(&backup, end)?;
         check_restore(data, &backup, &lists).await?;
     }
-    check_replay_of_0_6_0(&data.file("continuous"))
+    check_replay(data, &data.file("continuous"))
 }
 
 #[test]
@@ -198,26 +221,26 @@ fn log_of_0_6_0_leads_from_the_older_full_backup_to_the_same_state() -> Result<(
     let fulls: Vec<_> = files.iter().filter(|it| it.is_full()).collect();
     ensure!(fulls.len() == 2 && files.len() == 6, "{files:?}");
     std::fs::remove_file(&fulls[1].path)?;
-    check_end_of_0_6_0_log(copy.path())?;
-    check_replay_of_0_6_0(copy.path())
+    check_end_of_log(copy.path(), LOG_END_OF_0_6_0)?;
+    check_replay(data, copy.path())
 }
 
-/// Checks that `ipamd verify` reaches the last entry and the last mark of the continuous backup of 0.6.0.
-fn check_end_of_0_6_0_log(backup: &Path) -> Result<()> {
+/// Checks that `ipamd verify` reaches the last entry and the last mark of a continuous backup.
+fn check_end_of_log(backup: &Path, end: [&str; 2]) -> Result<()> {
     let report = run_ipamd_from(backup, &["verify"])?;
-    for expected in ["entry 172", "up to 2027-01-04T13:50:43.966Z"] {
+    for expected in end {
         ensure!(report.contains(expected), "{report}");
     }
     Ok(())
 }
 
-/// Checks that a replay of the directory gives the same state as the replay by 0.6.0.
-fn check_replay_of_0_6_0(directory: &Path) -> Result<()> {
+/// Checks that a replay of the directory gives the same state as the replay by the release.
+fn check_replay(data: ReleasedData, directory: &Path) -> Result<()> {
     let scratch = TempDir::with_prefix("ipam-released-")?;
     let file = scratch.path().join("replayed");
     run_ipamd_from(directory, &["backup", "--to", &file.to_string_lossy()])?;
     let read = |path: &Path| Backup::read(RealEnv::new().fs().as_ref(), path);
-    let released = read(&ReleasedData("0.6.0").file("replayed.backup"))?;
+    let released = read(&data.file("replayed.backup"))?;
     ensure!(read(&file)?.state().digest() == released.state().digest());
     Ok(())
 }

@@ -34,6 +34,10 @@ pub(super) fn describe_metrics() {
             "ipam_raft_peer_lag",
             "Number of Raft log entries by which the member in the label `peer` is behind the leader. Reported by the leader.",
         ),
+        (
+            "ipam_raft_peer_unreachable",
+            "1 while the member in the label `peer` has not answered the leader for 3 s, and otherwise 0. Reported by a leader that has a majority.",
+        ),
         ("ipam_raft_term", "The current Raft term."),
         (
             "ipam_state_damaged",

@@ -1,24 +1,26 @@
-//! Updates the gauges for this node's Raft status. A gauge that no longer applies is NaN: a former leader has no follower lag, and
-//! without a majority there is no clock offset.
+//! Updates the gauges for this node's Raft status. A gauge that no longer applies is NaN: a former leader knows nothing of the
+//! followers, and without a majority there is no clock offset.
 
 use std::collections::BTreeSet;
 
 use super::freshness::READY_STALENESS_MAX;
 use crate::consensus::RaftStatus;
 
-/// Sets the Raft gauges, and remembers which peers have a lag gauge, so that it can reset the gauges of former peers.
+/// Sets the Raft gauges, and remembers which peers have gauges, so that it can reset those of former peers.
 #[derive(Debug, Default)]
 pub(super) struct RaftGauges {
     peers: BTreeSet<u64>,
 }
 
 impl RaftGauges {
-    /// Sets all Raft gauges. `skew_seconds` is how far this node's wall clock is ahead of the majority's.
+    /// Sets all Raft gauges. `skew_seconds` is how far this node's wall clock is ahead of the majority's, and
+    /// `silent` has the members that do not answer this node.
     pub(super) fn set(
         &mut self,
         status: &RaftStatus,
         applied_index: u64,
         skew_seconds: Option<f64>,
+        silent: &BTreeSet<u64>,
     ) {
         let last = status.last_log_index.unwrap_or(0);
         metrics::gauge!("ipam_raft_term").set(to_gauge_value(status.leadership.term));
@@ -32,18 +34,21 @@ impl RaftGauges {
         metrics::gauge!("ipam_raft_clock_apart_seconds").set(skew_seconds.unwrap_or(f64::NAN));
         for (id, matched) in &status.matched {
             let lag = last.saturating_sub(matched.unwrap_or(0));
-            set_peer_lag_gauge(*id, to_gauge_value(lag));
+            // A leader without a quorum may itself be cut off, so it must not report the healthy members as unreachable.
+            let unreachable = leads.then(|| f64::from(silent.contains(id)));
+            set_peer_gauges(*id, to_gauge_value(lag), unreachable.unwrap_or(f64::NAN));
         }
         let peers: BTreeSet<u64> = status.matched.keys().copied().collect();
         for gone in self.peers.difference(&peers) {
-            set_peer_lag_gauge(*gone, f64::NAN);
+            set_peer_gauges(*gone, f64::NAN, f64::NAN);
         }
         self.peers = peers;
     }
 }
 
-fn set_peer_lag_gauge(peer: u64, lag: f64) {
+fn set_peer_gauges(peer: u64, lag: f64, unreachable: f64) {
     metrics::gauge!("ipam_raft_peer_lag", "peer" => peer.to_string()).set(lag);
+    metrics::gauge!("ipam_raft_peer_unreachable", "peer" => peer.to_string()).set(unreachable);
 }
 
 #[expect(
@@ -100,7 +105,7 @@ mod tests {
         ];
         metrics::with_local_recorder(&recorder, || {
             for (status, skew_seconds, expected) in cases {
-                gauges.set(status, 0, skew_seconds);
+                gauges.set(status, 0, skew_seconds, &BTreeSet::new());
                 let text = shown.render();
                 for line in expected {
                     assert!(

@@ -55,7 +55,12 @@ pub(super) async fn run_maintenance(replica: Weak<ReplicaInner>) {
         inner.compact_log().await;
         let applied_index = inner.applied.at().index.unwrap_or(0);
         let skew_seconds = inner.clock.skew_seconds();
-        gauges.set(&inner.consensus.status(), applied_index, skew_seconds);
+        gauges.set(
+            &inner.consensus.status(),
+            applied_index,
+            skew_seconds,
+            &silent,
+        );
         let reach = inner.applied.read(allocator::State::history_reach);
         crate::metrics::history::set_history_gauges(&reach, inner.state_time_ahead_ms());
         inner.backups.save();

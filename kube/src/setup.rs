@@ -27,6 +27,8 @@ const FIRST_TOKEN_WAIT_MAX: Duration = Duration::from_secs(20);
 /// How long the hook waits for the hosts to answer the roll call. Secondary networks should work when Helm returns, but
 /// a host that is down must not fail the installation.
 const ROLL_CALL_WAIT_MAX: Duration = Duration::from_secs(45);
+/// How long the hook waits for the `APIService` to exist. Argo CD applies that object just after it has started the hook.
+const API_SERVICE_WAIT_MAX: Duration = Duration::from_secs(60);
 const FIRST_TOKEN_REMEDY: &str = "ipamd rejects the token in Secret ipamd-first-token. It was revoked, or ipamd has the data of an earlier \
 installation, in podNetwork.dataDir on the hosts or in its volumes. To make the token valid and keep that data, run \
 `kubectl exec service/ipamd -- ipam-kube volume accept-token` in this namespace, and then `helm upgrade`";
@@ -249,9 +251,15 @@ async fn set_up_aggregation(
     save_binding(client, &binding).await?;
     let ca = arguments.ipamd.read_ca()?;
     let ca = ca.context("--aggregated-tenant needs --ca")?;
-    kubernetes
-        .set_api_service_ca(&format!("{VERSION}.{MILO}"), &ca)
-        .await
+    let (name, end) = (
+        format!("{VERSION}.{MILO}"),
+        Instant::now() + API_SERVICE_WAIT_MAX,
+    );
+    while !kubernetes.set_api_service_ca(&name, &ca).await? {
+        ensure!(Instant::now() < end, "the APIService {name} does not exist");
+        sleep(Duration::from_secs(1)).await;
+    }
+    Ok(())
 }
 
 /// Creates the CNI plugin's tenant on the first run, and later only checks that it still exists. A lost tenant is not

@@ -245,11 +245,14 @@ impl KubernetesClient {
         patched.map(drop).map_err(describe_api_error)
     }
 
-    /// Sets the CA with which the API server verifies an aggregated API.
-    pub(crate) async fn set_api_service_ca(&self, name: &str, ca: &str) -> Result<()> {
+    /// Sets the CA with which the API server verifies an aggregated API. Returns `false` if the `APIService` does not
+    /// exist.
+    pub(crate) async fn set_api_service_ca(&self, name: &str, ca: &str) -> Result<bool> {
         let change = json!({"spec": {"caBundle": STANDARD.encode(ca)}});
-        let patched = self.patch::<APIService>(name, change).await;
-        patched.map(drop).map_err(describe_api_error)
+        match self.patch::<APIService>(name, change).await {
+            Err(kube::Error::Api(status)) if status.code == 404 => Ok(false),
+            patched => patched.map(|_| true).map_err(describe_api_error),
+        }
     }
 
     /// Applies a merge patch to a cluster-scoped object, such as a Node.

@@ -6,8 +6,10 @@ metadata:
   name: v1alpha1.ipam.miloapis.com
   labels:
     app.kubernetes.io/name: ipamd
-  {{- if .Values.tls.certManager.enabled }}
   annotations:
+    # The wave of that hook: the hook needs this object, and this object is not Available before it has caBundle.
+    argocd.argoproj.io/sync-wave: "1"
+  {{- if .Values.tls.certManager.enabled }}
     cert-manager.io/inject-ca-from: {{ .Release.Namespace }}/ipamd
   {{- end }}
 spec:

@@ -13,7 +13,9 @@ metadata:
   name: ipamd-backup
   labels:
     app.kubernetes.io/name: ipamd-backup
-  annotations: {{ include "ipamd.guarded" . }}
+  # Argo CD calls a CronJob Degraded after a failed run. It does not wait for the health of a last wave without hooks, so the
+  # sync succeeds, and the hook ipamd-setup has replaced a revoked token by then.
+  annotations: {{ include "ipamd.guarded" . | fromJson | merge (dict "argocd.argoproj.io/sync-wave" "2") | toJson }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   concurrencyPolicy: Forbid

@@ -1,6 +1,6 @@
 {{- /* Secrets are made in the cluster, not in templates, so that `helm template` and Argo CD never see or replace them. */ -}}
 {{- if include "ipamd.hasServer" . }}
-{{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade,pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade,pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "argocd.argoproj.io/hook" "PreSync" }}
 {{- $hasService := and .Values.secondaryNetworks.enabled (not .Values.podNetwork.enabled) }}
 {{- $rules := list
   "apiGroups: [apps], resources: [daemonsets, statefulsets], resourceNames: [ipamd], verbs: [get]"

@@ -1,6 +1,9 @@
 {{- /*
 The hook ipamd-setup runs after the rollout. If a range of the pod network changes, the hook ipamd-range does the same for the
 pools before the rollout, so that a refusal changes nothing.
+
+Argo CD starts a sync wave, or the phase PostSync, only when all earlier objects are healthy. No object that needs ipamd-setup to
+become healthy may therefore come before it. Wave 0 is the rollout, wave 1 has this hook and the APIService, and wave 2 the CronJob.
 */ -}}
 {{- $hooks := dict }}
 {{- $hasWork := or (include "ipamd.trustsServiceAccounts" .) .Values.backup.enabled .Values.backup.continuous .Values.monitoring.enabled .Values.aggregatedApi.enabled }}
@@ -14,6 +17,7 @@ pools before the rollout, so that a refusal changes nothing.
 {{- with $ }}
 {{- $isSetup := eq $name "ipamd-setup" }}
 {{- $hook := dict "helm.sh/hook" $events "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $hook = merge $hook (dict "argocd.argoproj.io/hook" (ternary "Sync" "PreSync" $isSetup) "argocd.argoproj.io/sync-wave" "1") }}
 {{- $hook = include "ipamd.guarded" . | fromJson | merge $hook }}
 {{- $rules := list
   "resources: [secrets, configmaps], verbs: [create]"

@@ -191,7 +191,7 @@ def _check_refusal(values: str, reason: str) -> None:
 
 
 def _sync(text: str) -> bool:
-    """As Argo CD: Helm's hooks become PreSync and PostSync, and a phase starts only if the one before has succeeded."""
+    """As Argo CD: the first hook, the rollout and the last hook each start only if the step before has succeeded."""
     phases: dict[str, list[str]] = {"pre": [], "": [], "post": []}
     for part in text.split("\n---\n"):
         hook = re.search(r'helm\.sh/hook"?: ?"?(pre|post)-', part)

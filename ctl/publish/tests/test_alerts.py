@@ -34,7 +34,9 @@ def firing(tmp_path: Path) -> Iterator[Callable[[], list[str] | None]]:
     def alerts() -> list[str] | None:
         try:
             with urllib.request.urlopen(f"http://{PROMETHEUS}/api/v1/alerts", timeout=10) as answer:
-                return sorted(it["labels"]["alertname"] for it in json.load(answer)["data"]["alerts"] if it["state"] == "firing")
+                names = [it["labels"]["alertname"] for it in json.load(answer)["data"]["alerts"] if it["state"] == "firing"]
+                # Until the follower has written its metrics, Prometheus has no series of ipamd at all.
+                return sorted(name for name in names if name != "IPAMTargetsMissing")
         except URLError:
             return None
 

@@ -13,3 +13,19 @@ spec:
       app.kubernetes.io/name: ipamd
   podMetricsEndpoints:
     - port: http
+---
+# The alerts compare this number of nodes with the targets that Prometheus finds.
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: ipamd-expected
+  namespace: ipam
+  labels:
+    app.kubernetes.io/name: ipamd
+spec:
+  groups:
+    - name: ipamd-expected
+      rules:
+        - record: ipam_expected_replicas
+          expr: vector(3)
+          labels: {namespace: ipam, job: ipamd}

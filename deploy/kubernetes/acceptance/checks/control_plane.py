@@ -1,6 +1,7 @@
 """What needs an API server but no kubelet. The first line of each case's docstring is its title."""
 
 import json
+import re
 import time
 from pathlib import Path
 
@@ -302,6 +303,9 @@ def _objects(text: str) -> dict[str, Object]:
             # Each has its own way to restart pods when settings change.
             content["template"]["metadata"].pop("annotations", None)
             content["template"]["spec"]["containers"][0]["envFrom"][0]["configMapRef"]["name"] = "ipamd"
+        for rule in (rule for group in content.get("groups", []) for rule in group["rules"]):
+            # The chart limits each rule to its release.
+            rule["expr"] = re.sub(r"(?s)^\((.*)\) and on \(namespace\) \(label_replace.*", r"\1", rule["expr"]).strip()
         objects[f"{one['kind']}/{name}"] = content
     return objects
 

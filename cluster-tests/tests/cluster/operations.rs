@@ -150,6 +150,37 @@ async fn removed_node_shuts_down_without_waiting_for_peers() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn metrics_name_only_the_member_that_the_leader_cannot_reach() -> Result<()> {
+    let mut cluster = TestCluster::three_nodes().await?;
+    let wait_for_unreachable = async |cluster: &TestCluster, running: &[u64], expected: &[u64]| {
+        wait::until("the gauges name them", WAIT_TIMEOUT, || async {
+            let mut text = String::new();
+            for id in running {
+                let metrics = cluster.connection(*id).get("/metrics").await.ok()?;
+                text += &String::from_utf8_lossy(&metrics.body);
+            }
+            let with_value = |value: u8| -> Vec<u64> {
+                let line = |id| format!("\nipam_raft_peer_unreachable{{peer=\"{id}\"}} {value}\n");
+                (1..=3).filter(|id| text.contains(&line(*id))).collect()
+            };
+            let reachable = if running.len() > 1 { running } else { &[] };
+            (with_value(1) == expected && with_value(0) == reachable).then_some(())
+        })
+        .await
+    };
+    cluster.kill(3)?;
+    wait_for_unreachable(&cluster, &[1, 2], &[3]).await?;
+    cluster.start(3)?;
+    wait_for_unreachable(&cluster, &[1, 2, 3], &[]).await?;
+    // A leader without a majority may itself be the one that is cut off.
+    let (leader, _) = cluster.leader().await?;
+    for id in (1..=3).filter(|id| *id != leader) {
+        cluster.kill(id)?;
+    }
+    wait_for_unreachable(&cluster, &[leader], &[]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_after_quorum_loss_links_to_recovery_guide() -> Result<()> {
     let mut cluster = TestCluster::three_nodes().await?;
     let (leader, _) = cluster.leader().await?;

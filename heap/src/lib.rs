@@ -15,6 +15,9 @@ use mimalloc::MiMalloc;
 /// space that mimalloc reserves does not matter.
 const SYSTEM_ALLOCATOR_RLIMIT_MAX: libc::rlim_t = 16 << 30;
 
+/// The size of the smallest free range that mimalloc returns to the operating system: one slice of an arena.
+const PURGE_KIB_MIN: libc::c_long = 64;
+
 /// Whether the process uses the system allocator instead of mimalloc. Decided at the first allocation and never
 /// changed, so that each block returns to the allocator that it came from.
 static USES_SYSTEM_ALLOCATOR: OnceLock<bool> = OnceLock::new();
@@ -93,7 +96,7 @@ fn uses_system_allocator() -> bool {
     *USES_SYSTEM_ALLOCATOR.get_or_init(choose_system_allocator_if_limited)
 }
 
-/// Returns whether a resource limit calls for the system allocator, and if so, tunes glibc's `malloc`. Must not
+/// Returns whether a resource limit calls for the system allocator, and tunes the chosen allocator. Must not
 /// allocate, because it runs inside the first allocation.
 #[cold]
 fn choose_system_allocator_if_limited() -> bool {
@@ -108,6 +111,9 @@ fn choose_system_allocator_if_limited() -> bool {
             let status = unsafe { libc::getrlimit(resource, &raw mut limit) };
             status == 0 && limit.rlim_cur <= SYSTEM_ALLOCATOR_RLIMIT_MAX
         });
+    // With transparent huge pages, mimalloc by default returns only whole free ranges of 2 MiB, and a fragmented heap has
+    // few. `trim` would set this too late, because mimalloc does not go back to the ranges that a purge has skipped.
+    mimalloc::option_set(mimalloc::sys::mi_option_arena_purge_min_size, PURGE_KIB_MIN);
     #[cfg(target_env = "gnu")]
     if is_scarce {
         // SAFETY: the first allocation precedes the second thread, so nothing else calls malloc now.

@@ -225,9 +225,10 @@ fn find_new_closed_pool(server: &Server, refused: &Rejection) -> Option<(Name, N
     is_new.then(|| (tenant.clone(), pool.clone()))
 }
 
-/// Whether a retry of the command could undo another client's later change.
+/// Whether a retry of the command could undo another client's later change, or take effect twice.
 fn is_unsafe_to_retry(command: &Command) -> bool {
     let any = |release: &ClaimRelease| release.generation.is_none();
+    #[expect(clippy::match_same_arms, reason = "each group has its own reason")]
     match command {
         Command::ClaimRelease(release) => any(release),
         Command::PoolDelete { if_revision, .. } | Command::ClassDelete { if_revision, .. } => {
@@ -236,15 +237,51 @@ fn is_unsafe_to_retry(command: &Command) -> bool {
         Command::ClassEdit(edit) => edit.if_revision.is_none(),
         Command::PoolEdit(edit) => edit.if_revision.is_none(),
         Command::PlanChange(change) => change.at_revision.is_none(),
-        Command::AliasDelete { .. }
-        | Command::ClaimEdit(_)
-        | Command::TenantEdit(_)
-        | Command::TenantDelete { .. } => true,
         Command::Batch { operations, .. } => operations.iter().any(|operation| match operation {
             Operation::ReleaseClaim(release) => any(release),
             Operation::CreateClaim(_) => false,
         }),
-        _ => false,
+        // A retry would overwrite a later edit, or delete a later object of the same name.
+        Command::AliasDelete { .. }
+        | Command::ClaimEdit(_)
+        | Command::CredentialDelete { .. }
+        | Command::SettingsEdit(_)
+        | Command::TenantEdit(_)
+        | Command::TenantDelete { .. } => true,
+        // A retry would bring back access that was revoked in between.
+        Command::CredentialCreate(_) | Command::AccessRecover { .. } => true,
+        // A retry would open pools that were created closed in between.
+        Command::PoolOpen { .. } | Command::RecoveryEnd => true,
+        // A retry would advance the clock again.
+        Command::ClockAdvance { .. } => true,
+        // The name identifies the request, so a retry finds the object that the first attempt created.
+        Command::TenantCreate(_)
+        | Command::PoolCreate(_)
+        | Command::PoolRecover(_)
+        | Command::ClassCreate(_)
+        | Command::ClaimCreate(_) => false,
+        // A generation, revision or epoch keeps a retry from affecting anything newer.
+        Command::AllocationReclaim(_)
+        | Command::ClaimGrow(_)
+        | Command::ClaimHandover(_)
+        | Command::ClaimMove(_)
+        | Command::ClaimRename(_)
+        | Command::IfRevision { .. }
+        | Command::OwnerRelease(_)
+        | Command::OwnersReconcile(_)
+        | Command::PoolCascade(_)
+        | Command::SliceWrite(_) => false,
+        // A holder or a host repeats a statement about itself.
+        Command::ClaimConfirm(_) | Command::ClaimRenew(_) | Command::RecoveryReport(_) => false,
+        // A repeat changes nothing, or only does what is due anyway.
+        Command::AccessBegin { .. }
+        | Command::ActivateVersion { .. }
+        | Command::CredentialsUsed { .. }
+        | Command::Expire { .. }
+        | Command::Form { .. }
+        | Command::MemoryBudget { .. }
+        | Command::Tick
+        | Command::TimeCorrect => false,
     }
 }
 
@@ -258,5 +295,40 @@ fn propose_error_problem(error: &ProposeError) -> Problem {
         ProposeError::NotActive { needed, active } => Problem::version_refused(format!(
             "This needs state version {needed}, but version {active} is active. Run `ipamctl cluster upgrade`."
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use allocator::access::CredentialKind;
+    use api::requests::SettingsPatch;
+
+    use super::*;
+
+    #[test]
+    fn write_is_retryable_only_if_a_repeat_cannot_undo_a_later_change() {
+        let name = || Name::new("a").unwrap();
+        let (tenant, pool, kind) = (name(), name(), CredentialKind::Token);
+        let release = |generation| {
+            Command::ClaimRelease(ClaimRelease {
+                tenant: name(),
+                name: name(),
+                generation,
+            })
+        };
+        let settings = SettingsPatch::parse(br#"{"eventsMaxCount":5000}"#).unwrap();
+        for (command, is_unsafe) in [
+            (settings, true),
+            (Command::CredentialDelete { kind, name: name() }, true),
+            (Command::PoolOpen { tenant, pool }, true),
+            (Command::RecoveryEnd, true),
+            (Command::ClockAdvance { ms: 1 }, true),
+            (release(None), true),
+            (release(Some(7)), false),
+            (release(None).if_revision(Some(7)), false),
+            (Command::TimeCorrect, false),
+        ] {
+            assert_eq!(is_unsafe_to_retry(&command), is_unsafe, "{command:?}");
+        }
     }
 }

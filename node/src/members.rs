@@ -22,7 +22,10 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::consensus::{Consensus, Members, MembershipChangeError, ReadIndexError};
 use crate::peers::wire::{MemberChange, MemberMode, MemberReply};
-use crate::peers::{LocalIdentity, PeerLinkRegistry, probe_member, probe_node_identity};
+use crate::peers::{
+    DialError, LocalIdentity, NOT_PEER_PORT, PeerLinkRegistry, is_http_port, probe_member,
+    probe_node_identity,
+};
 
 /// Maximum number of log entries that a learner may lack when it is promoted to voter.
 const PROMOTE_LAG_MAX: u64 = 256;
@@ -228,11 +231,16 @@ impl MembershipChanger {
         let local: &dyn LocalIdentity = self.peers.local().as_ref();
         let info = match probe_node_identity(self.peers.net().as_ref(), local, id, address).await {
             Ok(welcome) => welcome.info,
+            Err(DialError::Unreachable(_) | DialError::Tls(_))
+                if is_http_port(self.peers.net().as_ref(), address).await =>
+            {
+                return Err(not_reachable(NOT_PEER_PORT.to_owned()));
+            }
             Err(error) => return Err(not_reachable(error.to_string())),
         };
         let ours = local.node_info().cluster;
         if info.cluster.is_some() && info.cluster != ours {
-            let reason = "its data directory belongs to another cluster".to_owned();
+            let reason = "its data directory belongs to another cluster; start it with an empty directory, and with all members in --cluster".to_owned();
             return Err(not_reachable(reason));
         }
         let member = Member {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use cluster_tests::access::Certificates;
 use cluster_tests::http::Connection;
 use cluster_tests::load::Load;
 use cluster_tests::tenant::Tenant;
@@ -188,6 +189,56 @@ async fn timed_out_member_replacement_prints_command_to_finish_it() -> Result<()
     cluster.start(lost)?;
     run_ipamctl_cluster(&cluster, leader, &format!("{rest} --wait 30")).await?;
     cluster.wait_ready(lost).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn api_port_as_a_members_address_is_refused_without_waiting() -> Result<()> {
+    let certificates = Certificates::new(&["peers", "clients"])?;
+    let launcher = |variable: &str, ca: &str| -> Result<Vec<String>> {
+        let directory = certificates.node(ca, variable, "127.0.0.1")?;
+        Ok(vec![
+            "env".to_owned(),
+            format!("{variable}={}", directory.display()),
+        ])
+    };
+    // Node 2 serves HTTP, and node 3 HTTPS with a certificate that peers do not trust.
+    let mut cluster = TestCluster::unstarted(3, &[], None)?;
+    cluster.bootstrap_with(1);
+    cluster.set_launcher(3, launcher("IPAMD_TLS_CERT", "clients")?);
+    cluster.start_all()?;
+    for id in [2, 3] {
+        let listens = || async {
+            tokio::net::TcpStream::connect(cluster.address(id))
+                .await
+                .ok()
+        };
+        wait::until("the node listens", WAIT_TIMEOUT, listens).await?;
+    }
+    for peer_tls in [Vec::new(), launcher("IPAMD_PEER_CERT", "peers")?] {
+        cluster.kill(1)?;
+        cluster.set_launcher(1, peer_tls);
+        cluster.start(1)?;
+        cluster.wait_ready(1).await?;
+        for id in [2, 3] {
+            for command in [
+                "add 2",
+                "add 2 --voter --wait 20",
+                "replace 1 --yes --wait 20",
+            ] {
+                let arguments = format!("{command} --address {}", cluster.address(id));
+                let refused = run_ipamctl_cluster(&cluster, 1, &arguments).await;
+                let message = format!("{refused:?}");
+                ensure!(
+                    refused.is_err() && message.contains("not the peer port"),
+                    "{message}"
+                );
+                ensure!(!message.contains("waiting"), "{message}");
+            }
+        }
+        let members = &cluster.status(1).await?["members"];
+        ensure!(members.as_array().map(Vec::len) == Some(1), "{members}");
+    }
     Ok(())
 }
 

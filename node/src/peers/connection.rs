@@ -9,6 +9,7 @@ use futures::{SinkExt, StreamExt};
 use raft_store::codec::{self, Record};
 use raft_store::types::Member;
 use thiserror::Error;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -27,6 +28,9 @@ pub(super) type WriteHalf = SplitSink<FramedConnection, Bytes>;
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for a write to a peer's connection, which blocks if the peer does not read.
 const PEER_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The reason why a node cannot be reached at an address that answers with HTTP.
+pub(crate) const NOT_PEER_PORT: &str = "it answers with HTTP, so it is not the peer port";
 
 /// This node's identity, as peer connections need it. A connection may also make the node join a cluster, once.
 pub(crate) trait LocalIdentity: Send + Sync + 'static {
@@ -171,6 +175,19 @@ pub(crate) async fn probe_node_identity(
         .map(|(_, welcome)| welcome)
 }
 
+/// Whether `address` is an HTTP or HTTPS port instead of a peer port. Both answer an empty frame in plaintext with an HTTP
+/// error, and a peer port closes the connection.
+pub(crate) async fn is_http_port(net: &dyn Net, address: &str) -> bool {
+    let asking = async {
+        let mut stream = net.connect_in_plaintext(address).await?;
+        stream.write_all(&[0; 4]).await?;
+        let mut answer = [0; 5];
+        stream.read_exact(&mut answer).await?;
+        io::Result::Ok(&answer == b"HTTP/")
+    };
+    matches!(timeout(DIAL_TIMEOUT, asking).await, Ok(Ok(true)))
+}
+
 /// Returns the identity that a member presents in a handshake, at any of its addresses. Fails if the node has another
 /// data directory than the membership records.
 pub(crate) async fn probe_member(
@@ -204,9 +221,11 @@ async fn connect_and_handshake(
     write_handshake_message(&mut frames, FrameKind::Hello, hello)
         .await
         .map_err(broken)?;
-    let answer = read_single_frame_message(&mut frames)
-        .await
-        .map_err(broken)?;
+    let answer = read_single_frame_message(&mut frames).await;
+    if answer.is_err() && frames.read_buffer().starts_with(b"HTTP/") {
+        return Err(broken(io::Error::other(NOT_PEER_PORT)));
+    }
+    let answer = answer.map_err(broken)?;
     match answer.kind {
         FrameKind::Welcome => {
             let welcome: Welcome = decode_peer_message(&answer).map_err(broken)?;

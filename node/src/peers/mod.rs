@@ -25,7 +25,8 @@ pub use secure::SecureNet;
 pub use tap::Seen;
 
 pub(crate) use connection::{
-    DialError, LocalIdentity, PeerTarget, probe_member, probe_node_identity,
+    DialError, LocalIdentity, NOT_PEER_PORT, PeerTarget, is_http_port, probe_member,
+    probe_node_identity,
 };
 pub(crate) use directory::PeerLinkRegistry;
 pub(crate) use link::{CallError, PING_INTERVAL, PeerLink};

@@ -32,6 +32,11 @@ pub trait Net: fmt::Debug + Send + Sync {
 
     /// Binds `HOST:PORT`.
     fn listen<'a>(&'a self, address: &'a str) -> NetFuture<'a, Box<dyn Listener>>;
+
+    /// Connects like [`Net::connect`], but never with TLS.
+    fn connect_in_plaintext<'a>(&'a self, address: &'a str) -> NetFuture<'a, BoxStream> {
+        self.connect(address)
+    }
 }
 
 /// A bound address at which connections arrive.

@@ -52,6 +52,10 @@ impl Net for SecureNet {
         })
     }
 
+    fn connect_in_plaintext<'a>(&'a self, address: &'a str) -> NetFuture<'a, BoxStream> {
+        TokioNet.connect(address)
+    }
+
     fn listen<'a>(&'a self, address: &'a str) -> NetFuture<'a, Box<dyn Listener>> {
         Box::pin(async move {
             let listener = TlsPeerListener {

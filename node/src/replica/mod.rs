@@ -57,6 +57,7 @@ use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
+pub(crate) use crate::peers::NOT_PEER_PORT;
 pub(crate) use crate::peers::wire::Rebuilding;
 pub(crate) use wall_time::time_ahead_warning;
 

@@ -62,9 +62,20 @@ pub(super) async fn member_replace(
             "node {id} is not a member; 'ipamctl cluster add {id} --address HOST:PORT --voter' adds it"
         ))
     })?;
+    let member = requests::MemberAdd {
+        address: address.unwrap_or(old.address),
+        http_url,
+    };
+    // Find an invalid address before the old member is removed. Any other refusal is expected while that member exists.
+    let trial = context.writer(DryRun { dry_run: true });
+    if let Err(Error::Refused(problem)) = trial.member_add(id, &member).await
+        && problem.known_code() == Some(Code::InvalidField)
+    {
+        return Err(Error::Refused(problem).into());
+    }
     let what = format!(
         "member {id} will be removed, and the node at {} added in its place; its data directory must be empty",
-        address.as_ref().unwrap_or(&old.address)
+        member.address
     );
     confirm(&what, &id.to_string(), destroy.is_confirmed()).await?;
     let writer = context.writer(destroy.dry_run);
@@ -73,10 +84,6 @@ pub(super) async fn member_replace(
     if destroy.dry_run.dry_run {
         return print_cluster_status(context, &removed);
     }
-    let member = requests::MemberAdd {
-        address: address.unwrap_or(old.address),
-        http_url,
-    };
     let cluster = add_and_promote_member(context, id, &member, patience).await?;
     print_cluster_status(context, &cluster)
 }

@@ -1,5 +1,6 @@
 //! HTTP handlers for cluster administration: status, membership changes, upgrades and the state digest.
 
+use allocator::answer::FieldProblem;
 use api::problem::{Problem, Viewer};
 use api::requests::query::{self, Mutation, Reading};
 use api::requests::{ClockAdvance, MemberAdd, path};
@@ -15,7 +16,8 @@ use crate::http::read::wait_until_fresh;
 use crate::http::server::Server;
 use crate::http::write::propose_command;
 use crate::replica::{
-    self, ClusterStatus, MemberChange, MemberError, MemberStatus, Rebuilding, UpgradeError,
+    self, ClusterStatus, MemberChange, MemberError, MemberStatus, NOT_PEER_PORT, Rebuilding,
+    UpgradeError,
 };
 
 pub(super) async fn cluster_show(server: &Server, call: ApiRequest) -> HandlerResult {
@@ -271,6 +273,14 @@ fn member_error_problem(server: &Server, error: &MemberError) -> Problem {
                 .find(|member| member.id == *id)
                 .map(|member| member.peer_address.as_str());
             Problem::member_exists(*id, address.unwrap_or("another address"))
+        }
+        // Clients wait and retry after `membership_refused`, but no wait corrects a wrong port.
+        MemberError::NotReachable { reason, .. } if reason == NOT_PEER_PORT => {
+            Problem::invalid_fields(&[FieldProblem {
+                field: "address".to_owned(),
+                problem: reason.clone(),
+                allowed: "the node's host with the port of its --peer-listen".to_owned(),
+            }])
         }
         MemberError::NotReachable { .. }
         | MemberError::NotCaughtUp { .. }

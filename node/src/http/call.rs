@@ -13,7 +13,7 @@ use axum::extract::{RawPathParams, Request};
 use bytes::BytesMut;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
-use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HOST};
+use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HOST, IF_MATCH, IF_NONE_MATCH};
 use hyper::{HeaderMap, Method, Version};
 
 use super::Limits;
@@ -211,12 +211,33 @@ impl ApiRequest {
     }
 }
 
+/// The checks of a request's line and headers that all APIs share.
+///
+/// # Errors
+/// `headers_too_large`, `invalid_parameter`, `revision_mismatch`.
+pub(crate) fn check_request_head(request: &Request, limits: &Limits) -> Result<(), Problem> {
+    check_header_size(request, limits)?;
+    require_host_header(request)?;
+    for if_match in request.headers().get_all(IF_MATCH) {
+        api::headers::judge_if_match(Some(if_match.as_bytes()))?;
+    }
+    // The caller relies on the condition (RFC 9110 §13.1.2), so the write must not be performed without it.
+    if !request.method().is_safe() && request.headers().contains_key(IF_NONE_MATCH) {
+        return Err(Problem::invalid_parameter(
+            "If-None-Match",
+            "is not supported on a write",
+            "If-Revision on an edit or a DELETE; a creation never replaces an object",
+        ));
+    }
+    Ok(())
+}
+
 /// Refuses a request line or headers that are larger than the limit. hyper's own limit is higher, so that the client
 /// gets a problem document from this check instead of a bare 431.
 ///
 /// # Errors
 /// `headers_too_large`.
-pub(crate) fn check_header_size(request: &Request, limits: &Limits) -> Result<(), Problem> {
+fn check_header_size(request: &Request, limits: &Limits) -> Result<(), Problem> {
     let line = request.uri().path().len() + request.uri().query().map_or(0, str::len);
     let headers = request.headers().iter();
     let bytes: usize = headers
@@ -236,7 +257,7 @@ pub(crate) fn check_header_size(request: &Request, limits: &Limits) -> Result<()
 ///
 /// # Errors
 /// `invalid_parameter`.
-pub(crate) fn require_host_header(request: &Request) -> Result<(), Problem> {
+fn require_host_header(request: &Request) -> Result<(), Problem> {
     let hosts = request.headers().get_all(HOST).iter().count();
     if request.version() != Version::HTTP_11 || hosts == 1 {
         return Ok(());

@@ -15,6 +15,11 @@ pub struct Limits {
     pub body_bytes_max: usize,
     /// Largest head of a request (its line and its headers), in bytes.
     pub head_bytes_max: usize,
+    /// Maximum memory of the large request heads on one port; further large heads wait.
+    pub large_heads_bytes_max: usize,
+    /// Maximum connections of one port that have begun their TLS handshake or first request, and not finished that
+    /// request's head; further ones wait.
+    pub opening_connections_max: usize,
     /// Maximum total size of the request bodies in progress; further requests get 429 at once. A body without a
     /// declared length counts as `body_bytes_max`.
     pub bodies_bytes_max: usize,
@@ -61,6 +66,8 @@ impl Limits {
             limit_bytes / MEMORY_PER_CONNECTION_BYTES,
         );
         Self {
+            large_heads_bytes_max: at_most(most.large_heads_bytes_max, limit_bytes / 16),
+            opening_connections_max: (connections_max / 4).max(1),
             bodies_bytes_max: at_most(most.bodies_bytes_max, shares.bodies_bytes),
             responses_bytes_max: at_most(most.responses_bytes_max, shares.responses_bytes),
             backups_bytes_max: at_most(most.backups_bytes_max, shares.state_bytes),
@@ -76,6 +83,8 @@ impl Default for Limits {
         Self {
             body_bytes_max: 1 << 20,
             head_bytes_max: 64 << 10,
+            large_heads_bytes_max: 256 << 20,
+            opening_connections_max: 4_096,
             bodies_bytes_max: 64 << 20,
             responses_bytes_max: 256 << 20,
             backups_bytes_max: usize::MAX,

@@ -7,6 +7,7 @@
 //! 4. At most [`Limits::connections_max`] connections are open; more wait in the kernel's backlog.
 //! 5. Connections that fail before their first request are logged once a minute, because a rejected client may reconnect at once.
 //! 6. Every response passes through the response budget, and the kernel and TLS buffer little of it for a slow client.
+//! 7. Only a bounded number of connections buffer a TLS handshake, a first request's head, or a large head (`large_heads`).
 
 use std::fmt::Display;
 use std::future::{Future, pending};
@@ -14,29 +15,33 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use api::problem::{Code, MEDIA_TYPE, Problem};
 use axum::Router;
 use axum::body::Body;
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
+use hyper::header::HeaderValue;
 use hyper::service::service_fn;
-use hyper::{Request, StatusCode};
+use hyper::{Request, StatusCode, Version};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
+use parking_lot::Mutex;
 use rustls::pki_types::UnixTime;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_util::either::Either;
+use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
 use super::budget::RequestMemoryMeter;
 use super::caller::ClientConnection;
+use super::large_heads::{HeadMeter, MeteredStream, room_for_large_heads};
+use super::waiting_room::WaitingRoom;
 use super::{Limits, Server, drain_body};
 use crate::tls::{Acceptor, Connection, LogThrottle, Refused, peer_certificate};
 
@@ -51,6 +56,22 @@ const LISTEN_BACKLOG: i32 = 4_096;
 /// How many unsent bytes the kernel and the TLS layer each buffer for a connection. By default the kernel would buffer
 /// megabytes, which count against the cgroup's memory limit.
 const SOCKET_UNSENT_BYTES_MAX: u16 = 16 << 10;
+
+/// How long a connection may take for its TLS handshake and its first request's head while other connections wait.
+const OPENING_TURN: Duration = Duration::from_secs(1);
+
+/// What all connections of a port share.
+struct Port {
+    builder: Builder<TokioExecutor>,
+    acceptor: Option<Acceptor>,
+    router: Router,
+    server: Server,
+    refusals: RefusalLogThrottles,
+    opening: Arc<WaitingRoom>,
+    large_heads: Arc<WaitingRoom>,
+    /// Cancelled when the port accepts no more connections.
+    closed: CancellationToken,
+}
 
 /// When each kind of refused connection was last logged. The kinds are throttled separately, so that a frequent kind
 /// cannot hide another.
@@ -92,8 +113,16 @@ pub(crate) async fn run_http_listener(
     let mut shutdown = pin!(shutdown);
     let graceful = GracefulShutdown::new();
     let connections = Arc::new(Semaphore::new(limits.connections_max));
-    let builder = http_connection_builder(limits);
-    let refusals = Arc::new(RefusalLogThrottles::default());
+    let port = Arc::new(Port {
+        builder: http_connection_builder(limits),
+        acceptor,
+        router,
+        server: server.clone(),
+        refusals: RefusalLogThrottles::default(),
+        opening: WaitingRoom::new(limits.opening_connections_max, OPENING_TURN),
+        large_heads: room_for_large_heads(limits),
+        closed: CancellationToken::new(),
+    });
     let mut tasks = JoinSet::new();
     loop {
         let slot = tokio::select! {
@@ -108,27 +137,9 @@ pub(crate) async fn run_http_listener(
         match accepted {
             Ok((stream, from)) => {
                 set_socket_options(&stream, from, limits);
-                let (builder, router) = (builder.clone(), router.clone());
-                let (acceptor, watcher) = (acceptor.clone(), graceful.watcher());
-                let (server, refusals) = (server.clone(), Arc::clone(&refusals));
+                let (port, watcher) = (Arc::clone(&port), graceful.watcher());
                 tasks.spawn(async move {
-                    let opened = match acceptor {
-                        None => Some(Either::Right(stream)),
-                        Some(acceptor) => {
-                            let opening =
-                                negotiate_tls_or_plaintext(&acceptor, stream, from, &refusals);
-                            timeout(server.limits().header_timeout, opening)
-                                .await
-                                .ok()
-                                .flatten()
-                        }
-                    };
-                    if let Some(stream) = opened {
-                        serve_connection(
-                            builder, stream, from, router, &server, watcher, &refusals,
-                        )
-                        .await;
-                    }
+                    open_and_serve(&port, stream, from, watcher).await;
                     drop(slot);
                 });
             }
@@ -139,6 +150,7 @@ pub(crate) async fn run_http_listener(
         }
     }
     drop(listener);
+    port.closed.cancel();
     if timeout(limits.stop_timeout, graceful.shutdown())
         .await
         .is_err()
@@ -160,7 +172,7 @@ fn log_connection_task_error(ended: Result<(), JoinError>) {
 fn http_connection_builder(limits: &Limits) -> Builder<TokioExecutor> {
     // Set hyper's limit above ours. A request head between the two limits gets a problem document; a larger head gets
     // hyper's bare 431.
-    let head_bytes = limits.head_bytes_max.saturating_mul(4).max(16 << 10);
+    let head_bytes = limits.head_bytes_max.saturating_mul(2).max(16 << 10);
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()
@@ -208,6 +220,48 @@ fn set_tcp_user_timeout(_stream: &TcpStream, _timeout: Duration) -> std::io::Res
     Ok(())
 }
 
+/// Serves a connection once its client has sent something and it is the connection's turn. Closes the connection if it
+/// has no request in time.
+async fn open_and_serve(port: &Port, stream: TcpStream, from: SocketAddr, watcher: Watcher) {
+    let header_timeout = port.server.limits().header_timeout;
+    let entering = async {
+        timeout(header_timeout, stream.readable())
+            .await
+            .ok()?
+            .ok()?;
+        Some(Arc::clone(&port.opening).enter(1).await)
+    };
+    let Some(Some(place)) = port.closed.run_until_cancelled(entering).await else {
+        return;
+    };
+    let place = Mutex::new(Some(place));
+    // Box the future, so that a connection takes little memory while it waits.
+    let serving = Box::pin(async {
+        let opened = match &port.acceptor {
+            None => Some(Either::Right(stream)),
+            Some(acceptor) => {
+                negotiate_tls_or_plaintext(acceptor, stream, from, &port.refusals).await
+            }
+        };
+        if let Some(stream) = opened {
+            serve_connection(port, stream, from, watcher, &place).await;
+        }
+    });
+    // hyper's own timeout starts only after the first bytes show the HTTP version.
+    let is_stalled = async {
+        let displaced = Arc::clone(&port.opening).displaced();
+        timeout(header_timeout, displaced).await.ok();
+        if place.lock().is_none() {
+            pending::<()>().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = serving => {}
+        () = is_stalled => tracing::debug!(%from, "a connection sent no request in time"),
+    }
+}
+
 /// Opens a connection on an HTTPS port. Returns `None` if the TLS handshake fails, or if plaintext is refused; a
 /// plaintext client then gets an explanation.
 async fn negotiate_tls_or_plaintext(
@@ -249,26 +303,33 @@ async fn negotiate_tls_or_plaintext(
     }
 }
 
-/// Serves a connection until it closes or times out.
+/// Serves a connection until it closes or times out. Its first request gives up `opening_place`.
 async fn serve_connection(
-    builder: Builder<TokioExecutor>,
+    port: &Port,
     stream: Connection,
     from: SocketAddr,
-    router: Router,
-    server: &Server,
     watcher: Watcher,
-    refusals: &RefusalLogThrottles,
+    opening_place: &Mutex<Option<OwnedSemaphorePermit>>,
 ) {
+    let Port {
+        server,
+        router,
+        refusals,
+        ..
+    } = port;
     let limits = server.limits();
     let caller = ClientConnection::new(from, peer_certificate(&stream).as_ref());
     let is_plain = matches!(stream, Either::Right(_));
-    let has_asked = AtomicBool::new(false);
-    let has_asked = &has_asked;
+    let heads = HeadMeter::default();
     // `expired` closes the connection after a 401 for an expired client certificate. The client may have a new
     // certificate, which it can present only on a new connection.
     let expired = Arc::new(Notify::new());
     let answering = service_fn(|request: Request<Incoming>| {
-        has_asked.store(true, Ordering::Relaxed);
+        opening_place.lock().take();
+        let heads = (request.version() <= Version::HTTP_11).then(|| heads.clone());
+        if let Some(heads) = &heads {
+            heads.begin_request();
+        }
         let (request, unread) = drain_body::make_body_drainable(request, limits);
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(caller.clone());
@@ -283,7 +344,12 @@ async fn serve_connection(
             .map(|end| (end, Arc::clone(&expired)));
         async move {
             let Ok(response) = answering.await;
-            let response = meter.charge_response(response, version).await;
+            let mut response = meter.charge_response(response, version).await;
+            if response.body().size_hint().exact().is_none() {
+                // Ask a proxy such as nginx not to buffer a stream, which would hold back a watch's events.
+                let headers = response.headers_mut();
+                headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
+            }
             if response.status() == StatusCode::UNAUTHORIZED
                 && let Some((end, expired)) = expiry
                 && end / 1_000 <= UnixTime::now().as_secs()
@@ -294,25 +360,23 @@ async fn serve_connection(
             if response.status() != StatusCode::REQUEST_TIMEOUT {
                 unread.read_and_discard().await;
             }
+            if let Some(heads) = heads {
+                heads.end_request(&mut response);
+            }
             Ok::<_, !>(response)
         }
     });
-    let serving = builder.serve_connection(TokioIo::new(stream), answering);
-    // Time out a client that sends no request. hyper's own timeout starts only after the first bytes show the HTTP
-    // version.
-    let is_silent = async {
-        sleep(limits.header_timeout).await;
-        if has_asked.load(Ordering::Relaxed) {
-            pending::<()>().await;
-        }
-    };
+    let stream = MeteredStream::new(stream, heads.clone(), Arc::clone(&port.large_heads));
+    let serving = port
+        .builder
+        .serve_connection(TokioIo::new(stream), answering);
     tokio::select! {
         ended = watcher.watch(serving) => {
             if let Err(error) = ended {
                 tracing::debug!(%error, %from, "a connection ended with an error");
                 let error = error.downcast_ref::<hyper::Error>();
                 let is_not_http = error.is_some_and(|error| error.is_parse() && !error.is_parse_too_large());
-                if is_not_http && is_plain && !has_asked.load(Ordering::Relaxed) {
+                if is_not_http && is_plain && opening_place.lock().is_some() {
                     log_refused_connection(&refusals.protocol, from, "it did not send HTTP; to serve HTTPS, start the node with --tls-cert");
                 }
             }
@@ -320,6 +384,5 @@ async fn serve_connection(
         () = async { expired.notified().await; sleep(EXPIRED_CERTIFICATE_LINGER).await; } => {
             tracing::debug!(%from, "a connection was closed, since its certificate has expired");
         }
-        () = is_silent => tracing::debug!(%from, "a connection sent no request in time"),
     }
 }

@@ -12,7 +12,7 @@ use axum::extract::{FromRequestParts, RawPathParams, Request};
 use axum::response::Response;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use hyper::header::{CACHE_CONTROL, HeaderValue, IF_MATCH};
+use hyper::header::{CACHE_CONTROL, HeaderValue};
 use hyper::{Uri, Version};
 use tokio::sync::SemaphorePermit;
 
@@ -220,13 +220,16 @@ fn validate_request(
     request_id: &RequestId,
     arrived: Duration,
 ) -> Result<ApiRequest, Problem> {
-    if route.reads_state && server.replica().is_damaged() {
-        return Err(Problem::state_damaged());
+    if route.reads_state {
+        require_intact_state(server)?;
+    } else if server.replica().is_second_cluster()
+        && route.kind != OperationKind::Probe
+        && route.operation != "cluster_show"
+    {
+        // A backup or a membership change that reaches this node is meant for the first cluster.
+        return Err(Problem::second_cluster());
     }
-    call::check_header_size(&request, server.limits())?;
-    call::require_host_header(&request)?;
-    let if_match = request.headers().get(IF_MATCH);
-    api::headers::judge_if_match(if_match.map(HeaderValue::as_bytes))?;
+    call::check_request_head(&request, server.limits())?;
     if route.kind != OperationKind::NamedByKey {
         let key = request.headers().get(api::headers::IDEMPOTENCY_KEY);
         api::headers::refuse_idempotency_key(key.map(HeaderValue::as_bytes))?;

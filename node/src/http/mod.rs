@@ -19,6 +19,7 @@ pub(crate) mod caller;
 mod console;
 mod drain_body;
 pub(crate) mod fairness;
+mod large_heads;
 mod limits;
 pub(crate) mod listener;
 pub(crate) mod middleware;
@@ -31,6 +32,7 @@ mod router;
 mod scrapes;
 mod search_lanes;
 mod server;
+mod waiting_room;
 pub(crate) mod watch;
 pub(crate) mod write;
 

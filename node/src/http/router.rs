@@ -10,6 +10,8 @@ use axum::Router;
 use axum::extract::Request;
 use axum::routing::{MethodFilter, MethodRouter, on_service};
 use futures::FutureExt;
+use hyper::header::{ACCEPT_ENCODING, HeaderValue};
+use tower::util::MapRequestLayer;
 use tower_http::CompressionLevel;
 use tower_http::compression::CompressionLayer;
 use tower_http::compression::predicate::SizeAbove;
@@ -94,8 +96,25 @@ fn route_for_operation(server: &Server, operation: &'static Operation) -> Method
         let gzip = CompressionLayer::new()
             .gzip(true)
             .quality(CompressionLevel::Fastest);
-        methods.layer(gzip.compress_when(SizeAbove::new(GZIP_BYTES_MIN)))
+        let gzip = gzip.compress_when(SizeAbove::new(GZIP_BYTES_MIN));
+        methods.layer((MapRequestLayer::new(accept_identity_as_last_resort), gzip))
     } else {
         methods
     }
+}
+
+/// Makes an unencoded response acceptable to a client that accepts no encoding which this server has, as RFC 9110 §12.1
+/// allows. The compression layer would otherwise send the handler's response with the status 406.
+fn accept_identity_as_last_resort(mut request: Request) -> Request {
+    let headers = request.headers_mut();
+    let given: Vec<HeaderValue> = headers.get_all(ACCEPT_ENCODING).iter().cloned().collect();
+    // Put it first, because the layer takes the first weight that it finds for an encoding.
+    headers.insert(
+        ACCEPT_ENCODING,
+        HeaderValue::from_static("identity;q=0.001"),
+    );
+    for value in given {
+        headers.append(ACCEPT_ENCODING, value);
+    }
+    request
 }

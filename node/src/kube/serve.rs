@@ -76,8 +76,7 @@ impl KubeApi {
             .iter()
             .position(|method| *method == request.method().as_str());
         let answering = async {
-            call::check_header_size(&request, server.limits())?;
-            call::require_host_header(&request)?;
+            call::check_request_head(&request, server.limits())?;
             let body_bytes = call::declared_body_bytes(&request);
             let (mut parts, body) = request.into_parts();
             let params = RawPathParams::from_request_parts(&mut parts, &()).await;

@@ -212,3 +212,77 @@ async fn only_large_lists_are_compressed() {
         None
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_write_with_if_none_match_is_refused() {
+    let node = TestNode::start().await;
+    node.create_tenant_and_pool("acme").await;
+    let before = node.tenant_state("acme").await;
+    let kube_pool = "/kube/acme/apis/ipam.miloapis.com/v1alpha1/ippools/p";
+    for value in ["*", "\"a\", *", "W/\"7\"", ""] {
+        let headers = [JSON_HEADERS[0], ("if-none-match", value)];
+        let writes = api::routes::operations().filter(|it| it.method.as_str() != "GET");
+        for write in writes {
+            let path = write
+                .path
+                .replace("{tenant}", "acme")
+                .replace("{pool}", "p")
+                .replace(['{', '}'], "");
+            let answer = node.send(write.method.as_str(), &path, &headers, "").await;
+            answer.assert_problem(400, "invalid_parameter", &path);
+            assert_eq!(answer.body["parameter"], "If-None-Match", "{path}");
+        }
+        for method in ["POST", "PUT", "PATCH", "DELETE"] {
+            let answer = node.send(method, kube_pool, &headers, "").await;
+            assert!(
+                answer.status == 400 && answer.body.to_string().contains("If-None-Match"),
+                "{answer:?}"
+            );
+        }
+    }
+    let answer = node
+        .send("DELETE", kube_pool, &[("if-match", "\"7\"")], "")
+        .await;
+    assert!(answer.status.is_client_error(), "{answer:?}");
+    assert_eq!(node.tenant_state("acme").await, before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn list_keeps_its_status_if_the_client_accepts_no_known_encoding() {
+    let node = TestNode::start().await;
+    for refusing in [
+        "br, *;q=0",
+        "identity;q=0",
+        "*;q=0",
+        "gzip;q=0, identity;q=0",
+        "identity;q=0, *;q=0",
+    ] {
+        let headers = [("accept-encoding", refusing)];
+        let list = node.send("GET", "/v1/tenants", &headers, "").await;
+        assert!(
+            list.status == 200 && list.body["items"].is_array(),
+            "{refusing}: {list:?}"
+        );
+        let missing = node.send("GET", CLAIMS_PATH, &headers, "").await;
+        missing.assert_problem(404, "tenant_not_found", refusing);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_stream_asks_proxies_not_to_buffer_it() {
+    let node = TestNode::start().await;
+    node.create_tenant_and_pool("acme").await;
+    for path in [
+        "/v1/tenants/acme/watch",
+        "/v1/cluster/backup",
+        "/kube/acme/apis/ipam.miloapis.com/v1alpha1/ippools?watch=true",
+    ] {
+        let stream = node.open_watch(path, &[]).await;
+        assert_eq!(stream.status, 200, "{path}");
+        assert_eq!(
+            stream.headers.get("x-accel-buffering").map(AsRef::as_ref),
+            Some(&b"no"[..]),
+            "{path}"
+        );
+    }
+}

@@ -150,6 +150,103 @@ async fn oversized_headers_are_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_urls_and_heads_get_the_documented_status() {
+    let node = TestNode::start().await;
+    let x = |count: usize| "x".repeat(count);
+    for (query, headers, status, has_problem) in [
+        (String::new(), format!("x: {}\r\n", x(63 << 10)), 200, false),
+        (String::new(), format!("x: {}\r\n", x(120 << 10)), 431, true),
+        (
+            String::new(),
+            format!("x: {}\r\n", x(128 << 10)),
+            431,
+            false,
+        ),
+        (String::new(), "x: x\r\n".repeat(98), 200, false),
+        (String::new(), "x: x\r\n".repeat(99), 431, false),
+        (format!("?{}", x(65_527)), String::new(), 431, true),
+        (format!("?{}", x(65_528)), String::new(), 414, false),
+    ] {
+        let mut stream = TcpStream::connect(node.address).await.unwrap();
+        let head =
+            format!("GET /livez{query} HTTP/1.1\r\nhost: t\r\nconnection: close\r\n{headers}\r\n");
+        stream.write_all(head.as_bytes()).await.unwrap();
+        let mut answer = Vec::new();
+        // The node resets a connection whose bytes it has not all read.
+        stream.read_to_end(&mut answer).await.ok();
+        let answer = String::from_utf8_lossy(&answer);
+        assert!(
+            answer.starts_with(&format!("HTTP/1.1 {status} ")),
+            "{} bytes: {answer}",
+            head.len()
+        );
+        assert_eq!(
+            answer.contains("headers_too_large"),
+            has_problem,
+            "{answer}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stalled_heads_make_room_for_other_requests() {
+    let node = TestNode::start_with(Limits {
+        large_heads_bytes_max: 0,
+        opening_connections_max: 1,
+        ..Limits::default()
+    })
+    .await;
+    let long = "x".repeat(60 << 10);
+    let answered = "GET /livez HTTP/1.1\r\nhost: t\r\n\r\n";
+    // A whole request, and then a frame of headers that lacks the flag for their end.
+    let http2 = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0\
+        \0\0\x03\x01\x05\0\0\0\x01\x82\x86\x84\0\0\x01\x01\0\0\0\0\x03\x82";
+    for unfinished in [
+        b"GET /livez".to_vec(),
+        format!("{answered}GET /livez HTTP/1.1\r\nx: {long}").into_bytes(),
+        http2.to_vec(),
+    ] {
+        let mut stalled = TcpStream::connect(node.address).await.unwrap();
+        stalled.write_all(&unfinished).await.unwrap();
+        let others = async {
+            loop {
+                let answer = node.send("GET", "/livez", &[("x", &long)], "").await;
+                assert_eq!(answer.status, StatusCode::OK);
+                assert_eq!(answer.header("connection"), Some("close"));
+            }
+        };
+        let mut rest = Vec::new();
+        tokio::select! {
+            () = others => {}
+            ended = tokio::time::timeout(WAIT_TIMEOUT, stalled.read_to_end(&mut rest)) => {
+                assert!(ended.is_ok(), "the stalled connection stays open");
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_large_heads_over_http2_are_all_served() {
+    let node = TestNode::start_with(Limits {
+        large_heads_bytes_max: 0,
+        ..Limits::default()
+    })
+    .await;
+    let clients = (0..4).map(|_| async {
+        let stream = TokioIo::new(TcpStream::connect(node.address).await.unwrap());
+        let handshake = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream);
+        let (mut sender, connection) = handshake.await.unwrap();
+        tokio::spawn(connection);
+        for _ in 0..3 {
+            let request = Request::get("http://test/livez").header("x", "x".repeat(60 << 10));
+            let answer = sender.send_request(request.body(Empty::<Bytes>::new()).unwrap());
+            assert_eq!(answer.await.unwrap().status(), StatusCode::OK);
+        }
+    });
+    futures::future::join_all(clients).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn missing_request_body_times_out() {
     let limits = Limits {
         body_timeout: Duration::from_millis(200),

@@ -86,7 +86,5 @@ async fn open_event_watch(
     };
     stamp.add_to_headers(headers);
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    // Ask proxies not to buffer the response, which would delay the events.
-    headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
     Ok(response)
 }

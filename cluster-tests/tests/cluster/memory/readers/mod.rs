@@ -8,8 +8,11 @@ mod routes;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::http::Connection;
 use cluster_tests::quick_or_full;
 use cluster_tests::requirements::print_uncaptured;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use self::fill::SeedCounts;
@@ -32,6 +35,32 @@ async fn a_node_survives_readers_on_all_routes_at_once() -> Result<()> {
             .await
     };
     node.run_watching_memory(testing).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_survives_many_connections_with_unfinished_headers() -> Result<()> {
+    let node = MemoryLimitedNode::start_with_limit_flag().await?;
+    let long = "x".repeat(60_000);
+    let unfinished = format!("GET /livez HTTP/1.1\r\nhost: t\r\nx: {long}");
+    let testing = async {
+        let mut stalled = Vec::new();
+        for _ in 0..900 {
+            let mut stream = TcpStream::connect(node.address).await?;
+            stream.write_all(unfinished.as_bytes()).await?;
+            stalled.push(stream);
+        }
+        // This request is served after the node has read the earlier connections.
+        let mut connection = Connection::new(node.address).with_deadline(super::WAIT_TIMEOUT);
+        connection
+            .get_with_header("/livez", "x", &long)
+            .await?
+            .expect(200)?;
+        Ok(())
+    };
+    node.run_watching_memory(testing).await?;
+    let peak_mib = node.take_peak_mib();
+    ensure!(peak_mib < 192, "the node has used {peak_mib} MiB");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

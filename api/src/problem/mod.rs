@@ -429,6 +429,8 @@ constant_problems! {
     no_leader NoLeader "This node found no leader with a majority. Nothing was changed.";
     /// The problem for a node whose state is damaged and must not be served.
     state_damaged Stale "This node's state is damaged, so it serves no requests. Try another node.";
+    /// The problem for a node that has stopped because it formed a second cluster.
+    second_cluster Stale "This node has formed a second cluster by mistake, so it serves no requests; its /readyz has the remedy. Try another node.";
     /// The problem for a node that could not read or encode a backup.
     backup_failed BackupFailed "This node could not read or encode the backup. Its log has the cause; try another node.";
     /// The problem for a request that a node refused, without running it, because the node is stopping.

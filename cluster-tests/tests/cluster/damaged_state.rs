@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allocator::access::{CredentialKind, PresentedCredential};
-use allocator::command::{ClaimRelease, Command, Entry, Envelope, Stamp};
+use allocator::command::{ClaimRelease, ClaimSpec, Command, Entry, Envelope, PoolRef, Stamp};
 use allocator::name::Name;
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use cluster_tests::http::Connection;
 use cluster_tests::tenant::Tenant;
-use cluster_tests::{TestCluster, wait};
+use cluster_tests::{STABLE_LEADER_FLAGS, TestCluster, wait};
 use openraft::EntryPayload;
 use raft_store::env::{Env, RealEnv};
 use raft_store::types::{LogEntry, Payload};
@@ -150,8 +150,81 @@ async fn damage_found_before_the_http_server_starts_is_shown_in_the_metrics() ->
     expect_damage_in_metrics(&mut cluster.connection(id)).await
 }
 
+/// A rolled-back member that wins the same term again leaves such a node: its log IDs agree with the leader's, and its
+/// state has more claims.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rebuild_is_refused_until_the_leader_has_every_intact_claim_of_the_node() -> Result<()> {
+    let mut cluster = TestCluster::with_flags(STABLE_LEADER_FLAGS).await?;
+    let (tenant, block) = create_claim(&cluster).await?;
+    let id = cluster.follower().await?;
+    let other = 1 + id % 3;
+    let lost: Vec<String> = (0..53).map(|number| format!("lost-{number:02}")).collect();
+    let claims = lost.iter().map(|claim| {
+        let pool = PoolRef {
+            tenant: None,
+            name: name("p"),
+        };
+        Command::ClaimCreate(Box::new(ClaimSpec::new(name("damage"), name(claim), pool)))
+    });
+    stop_and_change_state(&mut cluster, &tenant, id, claims.collect()).await?;
+    cluster.start(id)?;
+    expect_node_damaged(&cluster, &tenant, id).await?;
+    let health = cluster.connection(id).get("/readyz").await?.json();
+    ensure!(health.to_string().contains("the only copy"), "{health}");
+
+    let path = &format!("/v1/cluster/members/{id}/rebuild");
+    for (made, listed, end) in [(0..51, 50, "and 3 more."), (51..53, 2, "/32).")] {
+        let refusal = wait::until("the rebuild is refused", WAIT_TIMEOUT, || async {
+            let asked = cluster
+                .connection(other)
+                .post(path, &json!({}))
+                .await
+                .ok()?;
+            let detail = asked.json()["detail"].to_string();
+            (asked.status == 409 && detail.contains("the leader lacks")).then_some(detail)
+        })
+        .await?;
+        ensure!(
+            refusal.matches("damage/lost-").count() == listed,
+            "{refusal}"
+        );
+        ensure!(
+            refusal.contains(end) && refusal.contains(&lost[made.start]),
+            "{refusal}"
+        );
+        cluster.connection(id).get("/readyz").await?.expect(503)?;
+        for claim in &lost[made] {
+            let claim = json!({ "name": claim, "pool": "p" });
+            tenant
+                .claim(&mut cluster.connection(other), &claim)
+                .await?
+                .expect(201)?;
+        }
+    }
+    rebuild_and_check_node(&cluster, &tenant, id, &block).await
+}
+
+fn name(text: &str) -> Name {
+    Name::new(text).expect("the tests use valid names")
+}
+
 /// Stops a node once it has applied the claim, and then releases the claim in that node's checkpoint.
 async fn stop_and_damage_node(cluster: &mut TestCluster, tenant: &Tenant, id: u64) -> Result<()> {
+    let release = ClaimRelease {
+        tenant: name("damage"),
+        name: name(CORRUPTED_CLAIM_NAME),
+        generation: None,
+    };
+    stop_and_change_state(cluster, tenant, id, vec![Command::ClaimRelease(release)]).await
+}
+
+/// Stops a node once it has applied the claim, and then applies commands to that node's checkpoint.
+async fn stop_and_change_state(
+    cluster: &mut TestCluster,
+    tenant: &Tenant,
+    id: u64,
+    commands: Vec<Command>,
+) -> Result<()> {
     // A follower may apply the claim after the client got its response.
     let claim = &tenant.path(&format!("claims/{CORRUPTED_CLAIM_NAME}"));
     let node = &*cluster;
@@ -165,7 +238,7 @@ async fn stop_and_damage_node(cluster: &mut TestCluster, tenant: &Tenant, id: u6
     )
     .await?;
     cluster.stop(id).await?;
-    release_claim_in_checkpoint(cluster.data_dir(id), id).await
+    apply_to_checkpoint(cluster.data_dir(id), id, commands).await
 }
 
 /// Overwrites `text` in a process's memory, except in encoded commands. Returns the number of changes.
@@ -203,8 +276,8 @@ fn overwrite_process_memory(process: u32, text: &str, other: &str) -> Result<usi
     Ok(changed)
 }
 
-/// Releases the claim in a stopped node's checkpoint, without a log entry.
-async fn release_claim_in_checkpoint(dir: &Path, node: u64) -> Result<()> {
+/// Applies commands to a stopped node's checkpoint, without a log entry.
+async fn apply_to_checkpoint(dir: &Path, node: u64, commands: Vec<Command>) -> Result<()> {
     let env: Arc<dyn Env> = Arc::new(RealEnv::new());
     let Store {
         log,
@@ -214,23 +287,17 @@ async fn release_claim_in_checkpoint(dir: &Path, node: u64) -> Result<()> {
         tasks,
         ..
     } = raft_store::open(&env, StoreOptions::new(dir, node))?;
-    let name = |text: &str| Name::new(text).map_err(|_| anyhow!("{text} is no name"));
-    let release = ClaimRelease {
-        tenant: name("damage")?,
-        name: name(CORRUPTED_CLAIM_NAME)?,
-        generation: None,
-    };
     let tokens = applied.read(|state| state.credentials(CredentialKind::Token, None, 1));
     let token = tokens.items.first();
-    let envelope = Envelope {
+    let envelope = |command| Envelope {
         credential: token.map(|token| PresentedCredential::new(token.id)),
         actor: "".into(),
         source: "".into(),
-        command: Command::ClaimRelease(release),
+        command,
     };
     let entry = Entry {
         stamp: Stamp::default(),
-        commands: vec![envelope],
+        commands: commands.into_iter().map(envelope).collect(),
     };
     let entry = LogEntry {
         log_id: applied.last().context("a state")?,

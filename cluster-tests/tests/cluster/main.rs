@@ -35,6 +35,7 @@ mod operations;
 mod plans;
 mod released_data;
 mod round_trip;
+mod second_cluster;
 mod slice_config;
 mod stopping;
 mod synced_before_answer;

@@ -278,6 +278,22 @@ async fn node_reports_and_keeps_committed_entries_that_leader_lacks() -> Result<
     let read = cluster.connection(1).get(&tenant.path("claims")).await?;
     read.expect(503)?;
 
+    // The cluster knows the claim `before`, so its release must not count as a loss.
+    let before = tenant.path("claims/before");
+    cluster.connection(2).delete(&before).await?.expect(200)?;
+    let refused = run_ipamctl(&cluster, 2, "cluster rebuild 1")?;
+    let refusal = String::from_utf8(refused.stderr)?;
+    ensure!(!refused.status.success(), "{refusal}");
+    ensure!(refusal.matches("acme/").count() == 20, "{refusal}");
+    for number in 0..20 {
+        let name = format!("lost-{number}");
+        ensure!(
+            refusal.contains(&format!("acme/{name} (10.0.")),
+            "{refusal}"
+        );
+        claim_with_retry(&cluster, &tenant, 2, &name).await?;
+    }
+
     let rebuilt = run_ipamctl(&cluster, 2, "cluster rebuild 1")?;
     ensure!(rebuilt.status.success(), "{rebuilt:?}");
     cluster.wait_ready(1).await?;
@@ -286,7 +302,7 @@ async fn node_reports_and_keeps_committed_entries_that_leader_lacks() -> Result<
     cluster.kill(1)?;
     cluster.start(1)?;
     cluster.wait_ready(1).await?;
-    ensure!(tenant.claims(&mut cluster.connection(1)).await?.len() == 3);
+    ensure!(tenant.claims(&mut cluster.connection(1)).await?.len() == 22);
 
     let files = std::fs::read_dir(cluster.data_dir(1))?.flatten();
     let mut backup = files.filter(|file| {

@@ -104,7 +104,7 @@ pub(crate) enum ClusterCommand {
     },
     /// Rebuild the damaged state of a member from the leader's
     ///
-    /// The member keeps its previous state as a backup file.
+    /// Refuses if the member has intact claims that the leader lacks. The member keeps its previous state as a backup file.
     Rebuild {
         /// Node ID
         id: u64,

@@ -101,6 +101,13 @@ impl LocalNode {
         Ok(own)
     }
 
+    /// Whether this node has formed its cluster itself, and without a restored state.
+    pub(crate) fn has_formed_empty_cluster(&self) -> bool {
+        self.directory.get().is_generated
+            && !self.holds_restore
+            && self.applied.read(|state| state.restores().is_empty())
+    }
+
     /// Marks the data directory so that only binaries that support the active state version open it.
     pub(crate) fn persist_state_version(&self) {
         let noted = self.directory.record_version(self.applied.version());

@@ -242,6 +242,15 @@ fn validate_request(
     ApiRequest::new(request, params, request_id.clone(), arrived)
 }
 
+/// Refuses a request that needs the state, if this node must not serve its state.
+pub(crate) fn require_intact_state(server: &Server) -> Result<(), Problem> {
+    match server.replica() {
+        replica if !replica.is_damaged() => Ok(()),
+        replica if replica.is_second_cluster() => Err(Problem::second_cluster()),
+        _ => Err(Problem::state_damaged()),
+    }
+}
+
 /// Authenticates and authorizes the request.
 async fn authenticate_and_authorize(
     server: &Server,

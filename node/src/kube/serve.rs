@@ -136,9 +136,7 @@ impl KubeApi {
                 api::requests::path::name("tenant", call.path_parameter("tenant"))?,
             ),
         };
-        if server.replica().is_damaged() {
-            return Err(Problem::state_damaged().into());
-        }
+        middleware::require_intact_state(server)?;
         let permission = verb.permission(target.resource);
         authorize_kube_request(server, call, permission, &tenant, user.as_ref()).await?;
 

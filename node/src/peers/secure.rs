@@ -17,6 +17,7 @@ use super::connection::{PeerWithoutTls, read_single_frame_message, write_handsha
 use super::frame::{FrameKind, framed_connection};
 use super::handshake::Refusal;
 use super::net::{BoxStream, Listener, Net, NetFuture, Origin, TokioNet, tcp_connect};
+use super::wire::HELLO_BYTES_MAX;
 use crate::tls::{Acceptor, Connection, LogThrottle, Refused, host_of, peer_certificate};
 
 /// How long a handshake may take.
@@ -171,7 +172,7 @@ async fn accept_tls_or_plaintext(
 async fn refuse_plaintext(stream: TcpStream) -> io::Result<()> {
     let mut frames = framed_connection(Box::new(stream));
     // Accept only a small frame, because the peer is not authenticated, and a hello needs no more.
-    frames.codec_mut().set_max_frame_length(64 << 10);
+    frames.codec_mut().set_max_frame_length(HELLO_BYTES_MAX);
     // Read the hello before replying. Closing a socket with unread data would reset the connection and discard the
     // reply.
     read_single_frame_message(&mut frames).await?;

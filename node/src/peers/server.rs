@@ -25,7 +25,7 @@ use super::connection::{
     read_single_frame_message, write_handshake_message,
 };
 use super::frame::{
-    FrameKind, FramedConnection, MessageAssembler, ONEWAY_MESSAGE_ID, PeerMessage,
+    FRAME_BYTES_MAX, FrameKind, FramedConnection, MessageAssembler, ONEWAY_MESSAGE_ID, PeerMessage,
     framed_connection,
 };
 use super::handshake::{
@@ -35,7 +35,7 @@ use super::handshake::{
 use super::net::{BoxStream, Listener, Origin};
 use super::service::{PeerHandlerFuture, PeerRequestHandler};
 use super::snapshot::SnapshotReceiver;
-use super::wire::{ForwardReply, NotProposed, Reply, Request};
+use super::wire::{ForwardReply, HELLO_BYTES_MAX, NotProposed, Reply, Request};
 use crate::tls::{LogThrottle, host_of};
 
 /// Maximum number of incoming peer connections that are open at once.
@@ -115,7 +115,10 @@ impl PeerServer {
         frames: &mut FramedConnection,
         from: &Origin,
     ) -> io::Result<Option<Hello>> {
+        // Accept only a small frame from an unknown peer, because the codec allocates a frame's whole length at once.
+        frames.codec_mut().set_max_frame_length(HELLO_BYTES_MAX);
         let message = read_single_frame_message(frames).await?;
+        frames.codec_mut().set_max_frame_length(FRAME_BYTES_MAX);
         if message.kind != FrameKind::Hello {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
@@ -126,6 +129,15 @@ impl PeerServer {
         self.require_certificate_for_node(hello.info.node, from)?;
         let verdict = match self.validate_hello(&hello) {
             Ok(verdict) => verdict,
+            Err(Refusal::OtherInstance { .. })
+                if let Some(cluster) = self.rival_cluster_of(&hello) =>
+            {
+                if sends_append(frames, &hello).await? && self.service.may_be_second_cluster() {
+                    self.service
+                        .stop_as_second_cluster(hello.info.node, cluster);
+                }
+                return Ok(None);
+            }
             Err(refusal) => {
                 let NodeInfo {
                     node,
@@ -154,6 +166,18 @@ impl PeerServer {
         };
         write_handshake_message(frames, FrameKind::Welcome, &welcome).await?;
         Ok(Some(hello))
+    }
+
+    /// Returns the peer's cluster if this node would have to stop for that cluster's leader, and the peer may be that
+    /// leader. Reports come from every member, and probes also from a mistyped `cluster add`, so only Raft's link counts.
+    fn rival_cluster_of(&self, hello: &Hello) -> Option<u128> {
+        let us = self.local.node_info();
+        hello.info.cluster.filter(|theirs| {
+            hello.link == LinkKind::Raft
+                && hello.info.node != us.node
+                && us.cluster != Some(*theirs)
+                && self.service.may_be_second_cluster()
+        })
     }
 
     /// Fails if the connection has a certificate that names none of `node`'s known hosts. This keeps one node's
@@ -271,6 +295,25 @@ impl PeerServer {
             });
         }
     }
+}
+
+/// Whether a peer of another cluster is its leader. A hello does not say so, and a lone old node sends the same hello
+/// for its pre-votes. So this welcomes the peer as the member that it expects, and reads its first request. The request
+/// is never served or answered, so this node counts for no vote and no quorum.
+async fn sends_append(frames: &mut FramedConnection, hello: &Hello) -> io::Result<bool> {
+    let info = NodeInfo {
+        node: hello.to_node,
+        instance: hello.to_instance.unwrap_or_default(),
+        ..hello.info.clone()
+    };
+    let welcome = Welcome {
+        info,
+        knows_you_as: None,
+    };
+    write_handshake_message(frames, FrameKind::Welcome, &welcome).await?;
+    let message = read_single_frame_message(frames).await?;
+    Ok(message.kind == FrameKind::Request
+        && matches!(decode_peer_message(&message)?, Request::Append(_)))
 }
 
 /// The reply to a request over the concurrency limit.

@@ -15,6 +15,12 @@ pub(crate) trait PeerRequestHandler: Send + Sync + 'static {
     /// Handles a request from an accepted peer.
     fn handle_request(&self, peer: u64, request: Request) -> PeerHandlerFuture<Reply>;
 
+    /// Whether this node would stop if the leader of another cluster had it as a member.
+    fn may_be_second_cluster(&self) -> bool;
+
+    /// Stops serving, because node `leader` leads `cluster`, which has this node's ID as a member.
+    fn stop_as_second_cluster(&self, leader: u64, cluster: u128);
+
     /// Prepares to receive a snapshot from a leader, or returns why it cannot.
     fn begin_receiving_snapshot(
         &self,

@@ -143,6 +143,14 @@ struct FakePeerService {
 }
 
 impl PeerRequestHandler for FakePeerService {
+    fn may_be_second_cluster(&self) -> bool {
+        false
+    }
+
+    fn stop_as_second_cluster(&self, _leader: u64, _cluster: u128) {
+        unreachable!("this service is no second cluster");
+    }
+
     fn handle_request(&self, _peer: u64, request: Request) -> PeerHandlerFuture<Reply> {
         let wakeup = Arc::clone(&self.wakeup);
         let appends = Arc::clone(&self.appends);

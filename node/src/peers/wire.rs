@@ -17,7 +17,7 @@ use super::frame::MESSAGE_BYTES_MAX;
 use super::handshake::{Hello, Refusal, Welcome};
 
 /// Maximum encoded size of a handshake message: a `Hello`, `Welcome` or `Refusal`.
-const HELLO_BYTES_MAX: usize = 64 << 10;
+pub(super) const HELLO_BYTES_MAX: usize = 64 << 10;
 
 impl Record for Hello {
     const VERSION: u8 = 1;

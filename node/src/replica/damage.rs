@@ -40,6 +40,8 @@ pub(super) enum StateDamage {
         /// The log index of the last entry that this node applied.
         index: u64,
     },
+    /// This node's state is that of a cluster which it formed by mistake (see `second_cluster.rs`). No rebuild ends this.
+    SecondCluster,
 }
 
 impl fmt::Display for StateDamage {
@@ -58,6 +60,9 @@ impl fmt::Display for StateDamage {
                 f,
                 "has committed entries that the leader, node {leader}, lacks (up to entry {index})"
             ),
+            Self::SecondCluster => f.write_str(
+                "has formed a second cluster, although the leader of another cluster has it as a member",
+            ),
         }
     }
 }
@@ -73,8 +78,15 @@ impl StateCheckResult {
     pub(super) fn divergence(&self) -> Option<(u64, u64)> {
         match self.damage()? {
             StateDamage::Diverged { leader, index } => Some((leader, index)),
-            StateDamage::CorruptRecord | StateDamage::DigestMismatch { .. } => None,
+            StateDamage::CorruptRecord
+            | StateDamage::DigestMismatch { .. }
+            | StateDamage::SecondCluster => None,
         }
+    }
+
+    /// Whether this node has stopped because it formed a second cluster.
+    pub(super) fn is_second_cluster(&self) -> bool {
+        self.is_damaged() && self.damage() == Some(StateDamage::SecondCluster)
     }
 
     /// Why this node's state cannot be trusted; `None` if no damage was found.
@@ -83,7 +95,11 @@ impl StateCheckResult {
     }
 
     pub(super) fn set_damage(&self, damage: Option<StateDamage>) {
-        *self.damage.lock() = damage;
+        let mut current = self.damage.lock();
+        if *current == Some(StateDamage::SecondCluster) {
+            return;
+        }
+        *current = damage;
         self.is_damaged.store(damage.is_some(), Ordering::Release);
         metrics::gauge!("ipam_state_damaged").set(if damage.is_some() { 1.0 } else { 0.0 });
     }

@@ -183,6 +183,9 @@ pub enum StartError {
     /// The data directory cannot be used.
     #[error("cannot open the data directory")]
     Store(#[source] raft_store::OpenError),
+    /// The node cannot tell whether its data directory is marked as that of a second cluster.
+    #[error("cannot read the data directory")]
+    Mark(#[source] std::io::Error),
     /// The address for peers cannot be bound.
     #[error("cannot listen for peers on {address}")]
     Listen {

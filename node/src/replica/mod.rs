@@ -18,6 +18,7 @@ mod error;
 mod freshness;
 mod gauges;
 mod health;
+mod lost_claims;
 mod maintenance;
 mod member_change;
 mod memory;
@@ -30,6 +31,7 @@ mod read_index_batch;
 mod rebuild;
 mod rebuild_stage;
 mod reports;
+mod second_cluster;
 mod service;
 mod shutdown;
 mod shutdown_lock;
@@ -79,6 +81,7 @@ use self::memory_report::LastMemoryCheck;
 use self::read_index_batch::ReadIndexBatcher;
 use self::rebuild_stage::StateRebuildProgress;
 use self::reports::PeerReports;
+use self::second_cluster::SecondClusterMark;
 use self::stopping_nodes::ShutdownLock;
 use crate::batcher::Batcher;
 use crate::clock::LogClock;
@@ -115,6 +118,7 @@ struct ReplicaInner {
     active_tenants: Arc<ClusterRequesterActivity>,
     check: StateCheckResult,
     rebuild: StateRebuildProgress,
+    second_cluster_mark: SecondClusterMark,
     memory: LastMemoryCheck,
     members: Arc<MembershipLock>,
     /// A fair lock that keeps appends in their order while they wait for the apply backlog.
@@ -340,6 +344,11 @@ impl Replica {
     /// Whether this node's state is damaged and must not be served; [`Replica::health`] says why.
     pub fn is_damaged(&self) -> bool {
         self.inner.check.is_damaged()
+    }
+
+    /// Whether this node has stopped because it formed a second cluster. It then also counts as damaged.
+    pub(crate) fn is_second_cluster(&self) -> bool {
+        self.inner.check.is_second_cluster()
     }
 
     /// Waits, for at most `longest`, until this node can stop without breaking the quorum. The node keeps serving

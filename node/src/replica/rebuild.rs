@@ -3,20 +3,23 @@
 //! The node remains the same member, and keeps its log and its vote. The leader sends the snapshot as it would to a follower that
 //! is too far behind. If the node's log has diverged from the leader's (`divergence.rs`), the snapshot replaces the log too.
 //!
-//! The previous state is first saved as a backup file: it may be the only copy of writes that the others have lost.
+//! The previous state may be the only copy of writes that the others have lost. So the node refuses a snapshot that lacks
+//! any of its intact claims (`lost_claims.rs`), and otherwise first saves that state as a backup file.
 
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use allocator::State;
 use allocator::command::{Command, Envelope};
-use raft_store::SnapshotFile;
-use raft_store::backup::BackupStream;
+use raft_store::backup::{Backup, BackupStream};
 use raft_store::codec::VoteRecord;
 use raft_store::types::SnapshotMeta;
+use raft_store::{SnapshotFile, StoreControl};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::lost_claims::require_no_lost_claims;
 use super::rebuild_stage::StateRebuildStage;
 use super::{MemberError, ReplicaInner};
 use crate::consensus::route::LeaderRoute;
@@ -103,8 +106,9 @@ impl ReplicaInner {
     pub(super) fn start_local_rebuild(self: &Arc<Self>) -> Rebuilding {
         let mut stage = self.rebuild.0.lock();
         match &*stage {
-            StateRebuildStage::BackingUp
-            | StateRebuildStage::AwaitingState
+            StateRebuildStage::Starting
+            | StateRebuildStage::AwaitingState { .. }
+            | StateRebuildStage::StateRefused(_)
             | StateRebuildStage::StateAccepted => return Rebuilding::UnderWay,
             StateRebuildStage::Ended(ended) => {
                 let told = match ended {
@@ -131,27 +135,28 @@ impl ReplicaInner {
                 );
             }
         }
-        *stage = StateRebuildStage::BackingUp;
+        *stage = StateRebuildStage::Starting;
         Rebuilding::UnderWay
     }
 
-    /// Saves this node's state as a backup, asks the leader for its state, and waits until this node has installed that
-    /// state.
+    /// Asks the leader for its state, and waits until this node has installed or refused that state.
     async fn fetch_leader_state(&self) -> Result<(), String> {
         let (leader, link, request) = self.prepare_state_request()?;
+        let generation = self.applied.read(State::generation);
         let protocol = if request == Request::StateSend {
             STATE_SEND_PROTOCOL_MIN
         } else {
             DIVERGED_REBUILD_PROTOCOL_MIN
         };
         self.require_peer_protocol_version(leader, protocol).await?;
-        let kept = self.write_state_backup().await;
-        let kept =
-            kept.map_err(|error| format!("its old state could not be saved as a backup: {error}"))?;
-        tracing::info!(from = leader, previous_state = %kept.display(), "rebuilding the state from another node");
-        *self.rebuild.0.lock() = StateRebuildStage::AwaitingState;
-        let sent = link.call(&request, Instant::now() + STATE_SEND_TIMEOUT);
-        match sent.await {
+        *self.rebuild.0.lock() = StateRebuildStage::AwaitingState { generation };
+        let sent = link
+            .call(&request, Instant::now() + STATE_SEND_TIMEOUT)
+            .await;
+        if let StateRebuildStage::StateRefused(reason) = &*self.rebuild.0.lock() {
+            return Err(reason.clone());
+        }
+        match sent {
             Ok(Reply::StateSent) => {
                 self.resume_after_rebuild();
                 Ok(())
@@ -188,10 +193,34 @@ impl ReplicaInner {
         }
     }
 
-    /// Writes this node's state into its data directory as a backup.
-    async fn write_state_backup(&self) -> io::Result<PathBuf> {
+    /// Fails if the leader's snapshot `file` lacks claims of this node up to `generation`. Otherwise saves this node's
+    /// state as a backup.
+    async fn prepare_to_replace_state(
+        &self,
+        file: SnapshotFile,
+        generation: u64,
+    ) -> Result<(), String> {
         let control = self.store.lock().as_ref().map(|hold| hold.control.clone());
-        let control = control.ok_or_else(|| io::Error::other("this node is stopping"))?;
+        let control = control.ok_or("this node is stopping")?;
+        // If a record is corrupt, a claim that only this node has is no evidence of a lost write.
+        if control.verify_records().await {
+            let ours = Arc::clone(&self.applied);
+            let compared = tokio::task::spawn_blocking(move || {
+                let leader =
+                    Backup::read_snapshot(&file).map_err(|error| format_error_chain(&error))?;
+                require_no_lost_claims(&ours, generation, leader.state())
+            });
+            compared.await.map_err(|error| error.to_string())??;
+        }
+        let kept = self.write_state_backup(control).await;
+        let kept =
+            kept.map_err(|error| format!("its old state could not be saved as a backup: {error}"))?;
+        tracing::info!(previous_state = %kept.display(), "rebuilding the state from the leader's");
+        Ok(())
+    }
+
+    /// Writes this node's state into its data directory as a backup.
+    async fn write_state_backup(&self, control: StoreControl) -> io::Result<PathBuf> {
         let name = format!(
             "before-rebuild-{}.backup",
             self.applied.at().index.unwrap_or(0)
@@ -252,6 +281,38 @@ impl ReplicaInner {
     }
 }
 
+/// Lets `sink` install a snapshot during a rebuild only if this node's state may be discarded for it.
+pub(super) struct GuardedSnapshotSink {
+    pub(super) replica: Weak<ReplicaInner>,
+    pub(super) sink: Box<dyn SnapshotSink>,
+    /// The file that `sink` writes.
+    pub(super) file: SnapshotFile,
+    /// This node's generation when it asked for the snapshot.
+    pub(super) generation: u64,
+}
+
+impl SnapshotSink for GuardedSnapshotSink {
+    fn write(&mut self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.sink.write(offset, data)
+    }
+
+    fn install(self: Box<Self>) -> PeerHandlerFuture<Result<VoteRecord, String>> {
+        Box::pin(async move {
+            let inner = self.replica.upgrade().ok_or("this node is stopping")?;
+            if let Err(reason) = inner
+                .prepare_to_replace_state(self.file, self.generation)
+                .await
+            {
+                inner
+                    .rebuild
+                    .stop_awaiting_state(StateRebuildStage::StateRefused(reason.clone()));
+                return Err(reason);
+            }
+            self.sink.install().await
+        })
+    }
+}
+
 /// Receives the snapshot that replaces this node's state during a rebuild.
 pub(super) struct RebuildSnapshotSink {
     pub(super) replica: Weak<ReplicaInner>,
@@ -273,7 +334,9 @@ impl SnapshotSink for RebuildSnapshotSink {
             let control = control.ok_or("this node is stopping")?;
             let rebuilt = control.state_rebuild(self.meta, self.file).await;
             rebuilt.map_err(|error| format_error_chain(&error))?;
-            inner.rebuild.mark_state_replaced();
+            inner
+                .rebuild
+                .stop_awaiting_state(StateRebuildStage::StateAccepted);
             Ok(self.vote)
         })
     }

@@ -10,10 +10,13 @@ pub(super) struct StateRebuildProgress(pub(super) Mutex<StateRebuildStage>);
 pub(super) enum StateRebuildStage {
     #[default]
     Idle,
-    /// The present state is being written to a backup.
-    BackingUp,
-    /// The old state is saved, and the next incoming snapshot will replace it.
-    AwaitingState,
+    /// The rebuild has begun, and has not asked the leader for its state yet.
+    Starting,
+    /// The next incoming snapshot is to replace the state. The leader's state is later than this node's was at
+    /// `generation`.
+    AwaitingState { generation: u64 },
+    /// This node has refused the leader's state, for this reason.
+    StateRefused(String),
     /// The new state has been accepted.
     StateAccepted,
     /// The rebuild has ended, and its result is not reported yet.
@@ -21,16 +24,19 @@ pub(super) enum StateRebuildStage {
 }
 
 impl StateRebuildProgress {
-    /// Whether an incoming snapshot is to replace the state.
-    pub(super) fn accepts_snapshot(&self) -> bool {
-        matches!(*self.0.lock(), StateRebuildStage::AwaitingState)
+    /// If an incoming snapshot is to replace the state, returns the state's generation when the snapshot was requested.
+    pub(super) fn awaited_since_generation(&self) -> Option<u64> {
+        match *self.0.lock() {
+            StateRebuildStage::AwaitingState { generation } => Some(generation),
+            _ => None,
+        }
     }
 
-    /// Records that the state was replaced, so no further snapshot is needed.
-    pub(super) fn mark_state_replaced(&self) {
+    /// Records that a snapshot was accepted or refused, so that no further snapshot replaces the state.
+    pub(super) fn stop_awaiting_state(&self, next: StateRebuildStage) {
         let mut stage = self.0.lock();
-        if matches!(*stage, StateRebuildStage::AwaitingState) {
-            *stage = StateRebuildStage::StateAccepted;
+        if matches!(*stage, StateRebuildStage::AwaitingState { .. }) {
+            *stage = next;
         }
     }
 }

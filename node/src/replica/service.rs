@@ -10,7 +10,7 @@ use raft_store::{SnapshotFile, StoreControl};
 use tokio::time::Instant;
 
 use super::ReplicaInner;
-use super::rebuild::RebuildSnapshotSink;
+use super::rebuild::{GuardedSnapshotSink, RebuildSnapshotSink};
 use crate::batcher::{CommandResponse, ProposalError};
 use crate::clock::WallClockReading;
 use crate::consensus::Consensus;
@@ -47,6 +47,17 @@ impl PeerRequestHandler for PeerService {
         self.with_replica(|inner| Box::pin(inner.handle_peer_request(peer, request)))
     }
 
+    fn may_be_second_cluster(&self) -> bool {
+        let inner = self.0.upgrade();
+        inner.is_some_and(|inner| inner.may_be_second_cluster())
+    }
+
+    fn stop_as_second_cluster(&self, leader: u64, cluster: u128) {
+        if let Some(inner) = self.0.upgrade() {
+            inner.stop_as_second_cluster(leader, cluster);
+        }
+    }
+
     fn begin_receiving_snapshot(
         &self,
         vote: VoteRecord,
@@ -65,12 +76,13 @@ impl PeerRequestHandler for PeerService {
             if let Some(vote) = newer {
                 return Err(Reply::SnapshotDone { vote });
             }
-            let (rebuilds, diverged) = replica.upgrade().map_or((false, false), |inner| {
+            let (awaited, diverged) = replica.upgrade().map_or((None, false), |inner| {
                 (
-                    inner.rebuild.accepts_snapshot(),
+                    inner.rebuild.awaited_since_generation(),
                     inner.check.divergence().is_some(),
                 )
             });
+            let rebuilds = awaited.is_some();
             if diverged && !(rebuilds && meta.last.map(|id| id.index) > applied) {
                 return Err(failure_reply(
                     "it has committed entries that the leader lacks",
@@ -89,20 +101,29 @@ impl PeerRequestHandler for PeerService {
                 failure_reply(&format!("no disk space for a snapshot: {error}"))
             })?;
             let meta = meta.into();
-            Ok(if rebuilds {
+            let sink: Box<dyn SnapshotSink> = if rebuilds {
                 Box::new(RebuildSnapshotSink {
-                    replica,
+                    replica: Weak::clone(&replica),
                     vote,
                     meta,
-                    file,
-                }) as Box<dyn SnapshotSink>
+                    file: file.clone(),
+                })
             } else {
                 Box::new(SnapshotInstallSink {
-                    replica,
+                    replica: Weak::clone(&replica),
                     vote,
                     meta,
-                    file,
+                    file: file.clone(),
                 })
+            };
+            Ok(match awaited {
+                Some(generation) => Box::new(GuardedSnapshotSink {
+                    replica,
+                    sink,
+                    file,
+                    generation,
+                }),
+                None => sink,
             })
         })
     }
@@ -171,6 +192,8 @@ fn failure_reply(reason: &str) -> Reply {
 impl ReplicaInner {
     async fn handle_peer_request(self: Arc<Self>, peer: u64, request: Request) -> Reply {
         match request {
+            // The learners of a second cluster must not get writes through its leader either.
+            _ if self.check.is_second_cluster() => failure_reply("it has formed a second cluster"),
             Request::Append(append) => {
                 if !append.entries.is_empty() {
                     self.wait_for_apply_backlog().await;

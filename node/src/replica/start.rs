@@ -24,6 +24,7 @@ use super::observer::StoreMetricsObserver;
 use super::read_index_batch::ReadIndexBatcher;
 use super::rebuild_stage::StateRebuildProgress;
 use super::reports::PeerReports;
+use super::second_cluster::SecondClusterMark;
 use super::service::PeerService;
 use super::state_check;
 use super::stopping_nodes::ShutdownLock;
@@ -106,11 +107,16 @@ async fn start_replica(
         request_runtime,
     } = runtimes;
     let backups = BackupTracker::load(Arc::clone(&env), options.store.dir.clone());
+    let second_cluster_mark = SecondClusterMark {
+        fs: env.fs(),
+        dir: options.store.dir.clone(),
+    };
     let store_options = StoreOptions {
         observer: Arc::new(StoreMetricsObserver),
         ..options.store
     };
     let mut store = raft_store::open(&env, store_options).map_err(StartError::Store)?;
+    let is_second_cluster = second_cluster_mark.exists().map_err(StartError::Mark)?;
     let first = options.cluster.keys().next().copied();
     if store.restored.is_some() && first != Some(options.node_id) {
         return Err(StartError::RestoredElsewhere {
@@ -219,6 +225,7 @@ async fn start_replica(
         active_tenants: Arc::default(),
         check: StateCheckResult::default(),
         rebuild: StateRebuildProgress::default(),
+        second_cluster_mark,
         memory: LastMemoryCheck::default(),
         members: Arc::new(MembershipLock::default()),
         append_queue: tokio::sync::Mutex::default(),
@@ -237,6 +244,9 @@ async fn start_replica(
             tasks: store.tasks,
         })),
     });
+    if is_second_cluster {
+        inner.refuse_requests_as_second_cluster("the file second-cluster in the data directory");
+    }
     let server = Arc::new(PeerServer {
         local,
         service: Arc::new(PeerService(Arc::downgrade(&inner))),

@@ -129,17 +129,30 @@ impl ReplicaInner {
     pub(super) fn state_damage_message(&self) -> Option<String> {
         let damage = self.check.damage()?;
         let node = self.local.node_id();
-        if matches!(damage, StateDamage::Diverged { .. }) {
-            return Some(format!(
-                "node {node} {damage}. The cluster has lost acknowledged writes, probably because a member's disk was rolled \
-                 back, and this node may have the only copy. Keep its data directory, and follow \"A disk was rolled back\" in \
-                 docs/guides/operations.md"
-            ));
-        }
-        let remedy = if self.consensus.status().members.all.len() > 1 {
-            format!("run `ipamctl cluster rebuild {node}`")
-        } else {
-            "restart this node, which reads its state from the disk".to_owned()
+        let rolled_back = "Keep its data directory, and follow \"A disk was rolled back\" in docs/guides/operations.md";
+        let remedy = match damage {
+            StateDamage::SecondCluster => {
+                return Some(format!(
+                    "node {node} {damage}. It serves no requests, because both clusters would allocate the same addresses. \
+                     Stop it, move its data directory aside, start it with all members in --cluster, and run `ipamctl cluster \
+                     replace {node}`; see \"A node formed a second cluster\" in docs/guides/operations.md"
+                ));
+            }
+            StateDamage::Diverged { .. } => {
+                return Some(format!(
+                    "node {node} {damage}. The cluster has lost acknowledged writes, probably because a member's disk was \
+                     rolled back, and this node may have the only copy. {rolled_back}"
+                ));
+            }
+            _ if self.consensus.status().members.all.len() <= 1 => {
+                "restart this node, which reads its state from the disk".to_owned()
+            }
+            StateDamage::CorruptRecord => format!("run `ipamctl cluster rebuild {node}`"),
+            StateDamage::DigestMismatch { .. } => format!(
+                "its records are intact, so if a member's disk was rolled back, it may have the only copy of acknowledged \
+                 writes. {rolled_back}. If no disk was rolled back, run `ipamctl cluster rebuild {node}`, which refuses to \
+                 discard claims that the leader lacks"
+            ),
         };
         Some(format!(
             "the state of node {node} is damaged, and it serves no requests: {damage}; {remedy}"
@@ -221,11 +234,12 @@ impl ReplicaInner {
         self.applied.digest_after_entry(index)
     }
 
-    /// Keeps a node with a damaged state from leading: pauses its proposals, transfers leadership if it is the leader,
-    /// and disables its elections.
+    /// Keeps a node with a damaged state from leading: pauses its proposals, transfers leadership if another
+    /// voter can take it, and disables its elections.
     async fn step_down_for_damage(&self) {
         self.batcher.set_paused(true);
-        if !self.consensus.leadership_watch().borrow().is_me {
+        let is_sole_voter = self.consensus.status().members.voter_ids().len() == 1;
+        if is_sole_voter || !self.consensus.leadership_watch().borrow().is_me {
             self.consensus.disable_elections();
             return;
         }

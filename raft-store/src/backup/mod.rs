@@ -45,11 +45,18 @@ impl Backup {
     /// # Errors
     /// The file cannot be read, or is not a whole backup.
     pub fn read(fs: &dyn Fs, path: &Path) -> Result<Self, SnapshotError> {
-        let file = open_backup_file(fs, path)?;
-        let (_, loaded) = format::load_snapshot_file(&file)?;
+        Self::read_snapshot(&open_backup_file(fs, path)?)
+    }
+
+    /// Like [`Backup::read`], for a file that is open, such as a snapshot from another node.
+    ///
+    /// # Errors
+    /// The file cannot be read, or is not a whole snapshot.
+    pub fn read_snapshot(file: &SnapshotFile) -> Result<Self, SnapshotError> {
+        let (_, loaded) = format::load_snapshot_file(file)?;
         Ok(Self {
             loaded,
-            completeness: format::read_completeness(&file)?,
+            completeness: format::read_completeness(file)?,
         })
     }
 

@@ -155,7 +155,7 @@ async fn rebuild_member_state(context: &Context, id: u64, dry_run: DryRun) -> Re
     let mut rebuild = writer.member_rebuild(id).await?.body;
     if dry_run.dry_run {
         output::note(&format!(
-            "the state of member {id} would be rebuilt (dry run)"
+            "the state of member {id} would be rebuilt (dry run), unless it has claims that the leader lacks"
         ));
         return Ok(());
     }

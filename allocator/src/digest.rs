@@ -12,6 +12,7 @@ use core::fmt;
 use serde::ser::{self, Serialize};
 use twox_hash::XxHash3_128;
 
+use crate::types::len_to_u64;
 use crate::versioned::VersionMarker;
 
 /// Hashes records, reusing its buffers.
@@ -38,6 +39,24 @@ impl RecordHasher {
         self.buffer.extend_from_slice(&self.versioned_fields);
         XxHash3_128::oneshot(&self.buffer)
     }
+
+    /// The size of the last hashed record, in the encoding that is hashed.
+    pub(crate) fn last_record_bytes(&self) -> u64 {
+        len_to_u64(self.buffer.len())
+    }
+}
+
+/// Takes items for as long as their total size, in the encoding of the digest, is at most `bytes_max`.
+pub(crate) fn take_within_bytes<T: Serialize>(
+    items: impl Iterator<Item = T>,
+    bytes_max: u64,
+) -> impl Iterator<Item = T> {
+    let (mut hasher, mut bytes) = (RecordHasher::default(), 0_u64);
+    items.take_while(move |item| {
+        hasher.hash_record(0, 0, item);
+        bytes = bytes.saturating_add(hasher.last_record_bytes());
+        bytes <= bytes_max
+    })
 }
 
 /// A running sum of record hashes, from which the state digest is computed.

@@ -86,6 +86,8 @@ bugs! {
     ImportedPoolInherits => "imported-pool-inherits",
     /// An imported block in its grace period gets no deadline.
     ImportedGraceEndless => "imported-grace-endless",
+    /// Storage refuses a page above 16 MiB, and no command is refused for the size of a record.
+    LargePagesAreRefused => "large-pages-are-refused",
 }
 
 /// Whether a bug is in effect.

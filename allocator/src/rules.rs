@@ -10,7 +10,7 @@
 //! | 6 | `VersionedRule::MarksAreTyped`, `VersionedRule::NextHopsAreGateways`, `VersionedRule::GatewaysAvoidHolders`, `VersionedRule::EditKeepsUnchangedCidrs`, `VersionedRule::OwnBlockReturnsFirst`, `VersionedRule::GuestsReclaimMovedBlocks`, `VersionedRule::NewRootsStartClosed`, `VersionedRule::ReplacedValuesAreKept`, `VersionedRule::MergeJoinsEqualExclusions`, `VersionedRule::PoolContentIsDated`, `VersionedRule::PoolsReportFullness`. DHCP ranges, claims of routers and of fixed hosts in a range, returns by name. Roll calls, and details in the reports of hosts. Roles that are limited to pools, and bindings that name their JWT claim. |
 //! | 7 | A restore records up to when its state is complete, and the pools written last. The manager `LoadBalancers`, the `controllers` of a pool, `Command::SliceWrite`, `VersionedRule::NodeRoleEditsMetadata`, `VersionedRule::ReportedSubnetsKeepTheirEnds`, `VersionedRule::PoolsHaveVlans`, `VersionedRule::NameServersAreSkipped`, `VersionedRule::WidenedSubnetsKeepTheirEnds`, `VersionedRule::ExhaustionNamesDhcpRange`, `VersionedRule::TakenInBlocksReturnOutsideAliases`. |
 //! | 8 | `VersionedRule::ChangedSubnetsKeepTheirEnds`, `VersionedRule::InheritedVlansAreTaken`, `VersionedRule::MergeAdoptsEveryVlan`. |
-//! | 9 | Unreleased, so new rules and fields belong here. |
+//! | 9 | `VersionedRule::SizesAreLimited`, `VersionedRule::RecoveryRespectsTenants`. Unreleased, so new rules and fields belong here. |
 //!
 //! A log entry activates a version, so all nodes switch at the same command, and replaying the log gives the original
 //! results. Until that entry, everything that is stored or sent is the same as in the previous version.
@@ -148,6 +148,12 @@ rules! {
     /// A merged pool adopts the network parameter `vlan` of a sibling that is merged into it. Before, the sibling's
     /// hosts lost their VLAN if it was set only by that parameter, without a VLAN domain or the field `vlan`.
     MergeAdoptsEveryVlan => 8,
+    /// A command may not make a record too large, or multiply the state's size (see `state::size_limits`). Before, only
+    /// the lengths of a record's lists were limited.
+    SizesAreLimited => 9,
+    /// Only an operator of the pool's tenant recovers a block that another tenant has in the backup. Before, any caller
+    /// that could claim from the pool replaced that tenant's claim or host block.
+    RecoveryRespectsTenants => 9,
 }
 
 impl VersionedRule {

@@ -22,7 +22,8 @@ const GATEWAY_BUGS: [Bug; 2] = [Bug::GatewayFreeInChild, Bug::FormerGatewayForgo
 /// The bugs that copies of those histories detect.
 const EXPORT_BUGS: [Bug; 2] = [Bug::ImportedPoolInherits, Bug::ImportedGraceEndless];
 /// The bugs that the simulation detects, each with the first seed to try and the expected message.
-const SIMULATION_BUGS: [(Bug, u64, &str); Bug::ALL.len() - GATEWAY_BUGS.len() - EXPORT_BUGS.len()] = [
+const SIMULATION_BUGS: [(Bug, u64, &str);
+    Bug::ALL.len() - GATEWAY_BUGS.len() - EXPORT_BUGS.len() - 1] = [
     (Bug::AcknowledgedBeforeSync, 4, "the log has lost its end"),
     (Bug::VoteNotSynced, 3, "votes are kept"),
     (Bug::PurgedForgotten, 2, "the log cannot be used"),

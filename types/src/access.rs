@@ -300,7 +300,7 @@ pub struct PresentedCredential {
     /// The host that the bearer's identity proves, if any, for a grant of the `node` role.
     pub node: Option<Name>,
     /// The ids of the other bindings that match the bearer. The bearer may write in the pools of all their pool-limited
-    /// roles together.
+    /// roles together, and recover addresses in a shared pool of which one of them makes the bearer an operator.
     #[serde(with = "crate::versioned::v6")]
     pub others: Vec<u64>,
 }

@@ -37,9 +37,10 @@ impl MemoryBudget {
         used.objects_bytes >= self.objects_bytes_max()
     }
 
-    /// The most memory that the claims may take in the result of one batch.
+    /// The most memory that the claims may take in the result of one batch. The upper bound lets the result fit a
+    /// message between nodes.
     pub fn batch_result_bytes_max(self) -> u64 {
-        (self.bytes >> 4_u32).max(2 << 20_u32)
+        (self.bytes >> 4_u32).clamp(2 << 20_u32, 32 << 20_u32)
     }
 
     fn history_bytes_min(self) -> u64 {

@@ -22,6 +22,7 @@ use crate::types::{
 };
 
 use super::find::{claim_find, pool_find_or_reject, pools_by_name_or_alias, tenant_find_or_reject};
+use super::grants::{effective_grants, granted_pools, indexed_effective_grants};
 use super::pools::create::pools_that_must_reserve_gateways;
 use super::recovery::awaits_first_token;
 use super::store::Store;
@@ -30,9 +31,7 @@ use super::store::pool_limit::PoolLimit;
 use super::store::txn::Txn;
 use super::validation::count_limit_check;
 use node_role::{node_may_change_claim_field, node_may_set_claim_fields, node_may_set_pool_fields};
-use pool_grants::{
-    current_pool_grant, granted_pools, resolve_granted_pools, with_current_pool_names,
-};
+use pool_grants::{current_pool_grant, resolve_granted_pools, with_current_pool_names};
 use pool_limit::pool_limit_of;
 
 /// The name of the first admin token.
@@ -108,29 +107,6 @@ pub(super) fn credentials_list(
 fn credential_by_id(store: &Store, id: CredentialId) -> &Credential {
     let credential = store.tables().credentials.get(id);
     credential.expect("the credential exists")
-}
-
-/// A credential's grants, except those for a tenant that has been deleted, even if a new tenant has its name.
-pub(super) fn effective_grants<'s>(
-    store: &'s Store,
-    credential: &'s Credential,
-) -> impl Iterator<Item = &'s Grant> {
-    indexed_effective_grants(store, credential).map(|(_, grant)| grant)
-}
-
-fn indexed_effective_grants<'s>(
-    store: &'s Store,
-    credential: &'s Credential,
-) -> impl Iterator<Item = (usize, &'s Grant)> {
-    let is_there = |(_, (grant, serial)): &(usize, (&Grant, &u64))| {
-        grant.tenant().is_none_or(|name| {
-            let id = tenant_find_or_reject(store, name);
-            id.is_ok_and(|id| store.tenant(id).serial == **serial)
-        })
-    };
-    let grants = credential.spec.grants.iter().zip(&credential.tenants);
-    let grants = grants.enumerate().filter(is_there);
-    grants.map(|(index, (grant, _))| (index, grant))
 }
 
 fn effective_credential_spec(store: &Store, credential: &Credential) -> Arc<CredentialSpec> {

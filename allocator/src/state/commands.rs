@@ -1,10 +1,11 @@
-//! Begins and ends log entries, and runs their commands: authorizes each command, applies the memory alarm and the pool
-//! limit, and dispatches the command to the module that decides it.
+//! Begins and ends log entries, and runs their commands: authorizes each command, applies the memory alarm, the size limit
+//! of records and the pool limit, and dispatches the command to the module that decides it.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::planted_bugs::{Bug, planted};
-use crate::rules;
+use crate::rules::{self, VersionedRule};
 use crate::types::{
     Activated, Answer, Command, Conditional, Envelope, EventKind, Name, Outcome, PlanChange,
     PoolEdit, Position, Rejection, Stamp,
@@ -45,6 +46,7 @@ use super::pools::create::pool_create;
 use super::pools::delete::pool_delete;
 use super::pools::edit::pool_edit;
 use super::settings::settings_edit;
+use super::size_limits::with_record_size_check;
 use super::store::Store;
 use super::store::memory::MemoryAlarm;
 use super::store::txn::{RequestActor, Txn};
@@ -129,16 +131,39 @@ fn execute_and_roll_back(
     answer
 }
 
-fn command_execute(txn: &mut Txn<'_>, envelope: &Envelope) -> Answer {
+fn command_execute<'a>(txn: &mut Txn<'a>, envelope: &'a Envelope) -> Answer {
     match authorize_command(txn.store(), &envelope.command, envelope.credential.as_ref()) {
-        Ok(limit) => txn.set_pool_limit(limit),
+        Ok(limit) => txn.set_caller(envelope.credential.as_ref(), limit),
         Err(refused) => return txn.answer(Err(refused)),
     }
     let growth = command_growth_class(txn.store(), &envelope.command);
     let result = with_memory_alarm_check(txn, growth, |txn| {
-        dispatch_within_pool_limit(txn, &envelope.command)
+        dispatch_with_writes_checked(txn, &envelope.command)
     });
     txn.answer(result)
+}
+
+/// Runs a command, and rejects it if its writes exceed the size limit of records or the caller's pool limit.
+fn dispatch_with_writes_checked(
+    txn: &mut Txn<'_>,
+    command: &Command,
+) -> Result<Outcome, Rejection> {
+    // A preview writes nothing that could be checked, so first try the real change and roll it back.
+    if let Command::PlanChange(change) = command
+        && change.preview
+        && (txn.pool_limit().is_some()
+            || txn.store().is_rule_active(VersionedRule::SizesAreLimited))
+    {
+        let real = Command::PlanChange(Box::new(PlanChange {
+            preview: false,
+            ..PlanChange::clone(change)
+        }));
+        let savepoint = txn.savepoint();
+        let tried = dispatch_with_writes_checked(txn, &real);
+        txn.savepoint_rollback(&savepoint);
+        return tried.and_then(|_| dispatch_command(txn, command));
+    }
+    with_record_size_check(txn, command, |txn| dispatch_within_pool_limit(txn, command))
 }
 
 /// Runs a command. If the caller's access role is limited to certain pools, rejects a command that targets or writes to
@@ -151,17 +176,6 @@ fn dispatch_within_pool_limit(txn: &mut Txn<'_>, command: &Command) -> Result<Ou
     match command {
         // A batch needs no check here, because `operation_within_pool_limit` checks each of its operations.
         Command::Batch { .. } => dispatch_command(txn, command),
-        // A preview writes nothing that could be checked, so first try the real change and roll it back.
-        Command::PlanChange(change) if change.preview => {
-            let change = PlanChange {
-                preview: false,
-                ..PlanChange::clone(change)
-            };
-            let savepoint = txn.savepoint();
-            let tried = with_writes_checked(txn, |txn| address_plan_change(txn, &change));
-            txn.savepoint_rollback(&savepoint);
-            tried.and_then(|_| dispatch_command(txn, command))
-        }
         _ => with_writes_checked(txn, |txn| dispatch_command(txn, command)),
     }
 }

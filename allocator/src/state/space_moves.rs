@@ -7,19 +7,29 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use crate::digest::take_within_bytes;
+use crate::rules::VersionedRule;
 use crate::types::{Name, Prefix, SPACE_MOVES_MAX, SpaceMove};
 
 use super::store::Store;
 use super::store::txn::Txn;
 
+/// Maximum total size of the remembered moves, apart from the latest. They are in the metadata record, which is hashed
+/// for every entry, and which all tenants share: refusing a move for its size would let one tenant block the others.
+const SPACE_MOVES_BYTES_MAX: u64 = 1 << 20;
+
 /// Records a move of pools to another space. Forgets the moves that are older than the retained events, and keeps at
-/// most [`SPACE_MOVES_MAX`].
+/// most [`SPACE_MOVES_MAX`] moves and [`SPACE_MOVES_BYTES_MAX`].
 pub(super) fn record_space_move(txn: &mut Txn<'_>, latest: SpaceMove) {
     let store = txn.store();
     let oldest = store.meta().dropped.map_or(0, |dropped| dropped.revision);
     let mut moves: Vec<SpaceMove> = space_moves_in_revisions(store, oldest..u64::MAX)
         .cloned()
         .collect();
+    if store.is_rule_active(VersionedRule::SizesAreLimited) {
+        let kept = take_within_bytes(moves.iter().rev(), SPACE_MOVES_BYTES_MAX).count();
+        moves.drain(..moves.len().saturating_sub(kept));
+    }
     moves.push(latest);
     moves.drain(..moves.len().saturating_sub(SPACE_MOVES_MAX));
     txn.set_space_moves(moves.into());

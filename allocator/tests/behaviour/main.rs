@@ -69,6 +69,8 @@ mod reconcile;
 #[cfg(test)]
 mod recovery;
 #[cfg(test)]
+mod recovery_of_guests;
+#[cfg(test)]
 mod refusals;
 #[cfg(test)]
 mod refused_batches;
@@ -82,6 +84,8 @@ mod selectors;
 mod settings;
 #[cfg(test)]
 mod sharing;
+#[cfg(test)]
+mod sizes;
 #[cfg(test)]
 mod strategies;
 #[cfg(test)]

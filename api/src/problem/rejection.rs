@@ -314,10 +314,7 @@ fn rejection_to_problem(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
             problem!(MemoryFull, "The cluster's memory is full, so nothing can be added or enlarged. Release claims, or ask the operator for more memory.";
                 "usedBytes": used_bytes, "limitBytes": limit_bytes)
         }
-        Rejection::TooMany { what, count, limit } => {
-            problem!(TooMany, "There would be {count} {what}; at most {limit} are allowed.";
-                "what": what, "count": count, "limit": limit)
-        }
+        Rejection::TooMany { what, count, limit } => too_many_problem(what, *count, *limit),
         // `from_rejection` handles a refused batch itself, and batches cannot be nested, so `BatchRefused` is not
         // expected here.
         Rejection::BatchRefused { .. } | Rejection::NotApplied => Problem::not_applied(),
@@ -355,6 +352,18 @@ fn rejection_to_problem(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
         Rejection::PoolLimit(refusal) => pool_limit_problem(refusal),
         Rejection::NotPermitted { role, tenant } => Problem::forbidden(*role, tenant.as_ref()),
     }
+}
+
+fn too_many_problem(what: &str, count: u64, limit: u64) -> Problem {
+    let items = match what {
+        "recordBytes" => {
+            "bytes in one stored object, such as a pool with its aliases or a tenant with its hosts' reports"
+        }
+        "copiedBytes" => "bytes of settings copied into other pools",
+        other => other,
+    };
+    problem!(TooMany, "There would be {count} {items}; at most {limit} are allowed.";
+        "what": what, "count": count, "limit": limit)
 }
 
 fn plan_blocked_problem(obstacle: &Obstacle, viewer: Viewer<'_>) -> Problem {

@@ -2,6 +2,8 @@
 
 mod continuous;
 mod fixture;
+mod guests;
+mod large_records;
 mod recovery;
 mod reported_time;
 mod sources;

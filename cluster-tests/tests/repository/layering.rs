@@ -41,6 +41,8 @@ const LAYERS: &[(&str, &[ModuleLayer])] = &[
             ("state::managers", &[]),
             ("state::recovery", &[]),
             ("state::memory", &[]),
+            ("state::size_limits", &[]),
+            ("state::grants", &[]),
             ("state::quota", &[]),
             ("state::class_rules", &[]),
             ("state::settings", &[]),

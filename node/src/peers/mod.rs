@@ -13,6 +13,7 @@ mod frame;
 pub(crate) mod handshake;
 mod link;
 mod net;
+mod oversized;
 mod secure;
 mod server;
 mod service;

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
-use raft_store::codec;
 use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::task::yield_now;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
@@ -33,6 +32,7 @@ use super::handshake::{
     check_hello,
 };
 use super::net::{BoxStream, Listener, Origin};
+use super::oversized::encode_reply;
 use super::service::{PeerHandlerFuture, PeerRequestHandler};
 use super::snapshot::SnapshotReceiver;
 use super::wire::{ForwardReply, HELLO_BYTES_MAX, NotProposed, Reply, Request};
@@ -273,7 +273,7 @@ impl PeerServer {
                 if message.id != ONEWAY_MESSAGE_ID
                     && let Ok(slot) = replies.try_reserve()
                 {
-                    send_reply_with_permit(slot, message.id, &too_busy_reply(&request));
+                    send_reply_with_permit(slot, message.id, too_busy_reply(&request));
                 }
                 continue;
             };
@@ -289,7 +289,7 @@ impl PeerServer {
                 if let Some(reply) = stop.run_until_cancelled(answer).await
                     && message.id != ONEWAY_MESSAGE_ID
                 {
-                    send_reply(&replies, message.id, &reply).await;
+                    send_reply(&replies, message.id, reply).await;
                 }
                 drop(permit);
             });
@@ -330,28 +330,15 @@ fn too_busy_reply(request: &Request) -> Reply {
     }
 }
 
-async fn send_reply(replies: &mpsc::Sender<PeerMessage>, id: u64, reply: &Reply) {
+async fn send_reply(replies: &mpsc::Sender<PeerMessage>, id: u64, reply: Reply) {
     // If the connection has closed, drop the reply.
     if let Ok(slot) = replies.reserve().await {
         send_reply_with_permit(slot, id, reply);
     }
 }
 
-fn send_reply_with_permit(slot: mpsc::Permit<'_, PeerMessage>, id: u64, reply: &Reply) {
-    let payload = codec::encode(reply).or_else(|error| {
-        codec::encode(&match reply {
-            // The real reply cannot be encoded, and the commands may have been proposed, so report an unknown outcome.
-            // `Unable` would mean "not proposed", which may be reported only if it is certain.
-            Reply::Proposed(replies) => {
-                Reply::Proposed(vec![ForwardReply::OutcomeUnknown; replies.len()])
-            }
-            Reply::TriedOut(_) => Reply::TriedOut(ForwardReply::OutcomeUnknown),
-            _ => Reply::Unable {
-                reason: error.to_string(),
-            },
-        })
-    });
-    match payload {
+fn send_reply_with_permit(slot: mpsc::Permit<'_, PeerMessage>, id: u64, reply: Reply) {
+    match encode_reply(reply) {
         Ok(payload) => slot.send(PeerMessage {
             kind: FrameKind::Reply,
             id,

@@ -91,6 +91,7 @@ pub struct AppliedState {
     version: AtomicU32,
     /// Whether access control is on. This copy can be read without the state's lock.
     has_access_control: AtomicBool,
+    has_large_claims: AtomicBool,
     access_lost: AtomicU64,
     applied_bytes: AtomicU64,
     replacement_count: AtomicU64,
@@ -133,6 +134,7 @@ impl AppliedState {
         Arc::new(Self {
             version: AtomicU32::new(state.version()),
             has_access_control: AtomicBool::new(state.access_since().is_some()),
+            has_large_claims: AtomicBool::new(state.has_large_claims()),
             access_lost: AtomicU64::new(0),
             inner: RwLock::new(AppliedStateInner {
                 state,
@@ -237,17 +239,24 @@ impl AppliedState {
         self.has_access_control.load(Ordering::Acquire)
     }
 
+    /// [`State::has_large_claims`] after the last entry, without taking the state's lock.
+    pub fn has_large_claims(&self) -> bool {
+        self.has_large_claims.load(Ordering::Acquire)
+    }
+
     /// A pair of counters that changes whenever a caller may have lost a privilege on this node. While the pair is
     /// unchanged, earlier authorizations stay valid.
     pub fn access_epoch(&self) -> (u64, u64) {
         (self.replaced(), self.access_lost.load(Ordering::Acquire))
     }
 
-    fn publish_version_and_access(&self, state: &State) {
+    fn publish_lock_free_copies(&self, state: &State) {
         self.version.store(state.version(), Ordering::Release);
         let has_access_control = state.access_since().is_some();
         self.has_access_control
             .store(has_access_control, Ordering::Release);
+        self.has_large_claims
+            .store(state.has_large_claims(), Ordering::Release);
         self.access_lost
             .store(state.access_lost(), Ordering::Release);
     }
@@ -343,7 +352,7 @@ impl AppliedState {
             revision: state.revision(),
         };
         inner.digests = digests;
-        self.publish_version_and_access(&state);
+        self.publish_lock_free_copies(&state);
         let old = std::mem::replace(&mut inner.state, state);
         inner.last = last;
         inner.membership = membership;
@@ -376,7 +385,7 @@ impl AppliedState {
         inner.last = Some(id);
         let revision = inner.state.revision();
         let digest = inner.state.digest();
-        self.publish_version_and_access(&inner.state);
+        self.publish_lock_free_copies(&inner.state);
         inner.digests.push(DigestMark {
             index: id.index,
             revision,

@@ -47,7 +47,7 @@ pub(crate) struct CheckpointJob {
     stage: CheckpointStage,
     epoch: u64,
     current: CurrentRecord,
-    /// The encoded manifest rows, once the pages are written.
+    /// The encoded rows that are still to be written: the rest of a large page, or the manifest.
     rows: vec::IntoIter<RowChange>,
     manifest_rows: Vec<Vec<u8>>,
     pub(crate) last: Option<LogId>,
@@ -189,8 +189,11 @@ impl Checkpointer {
     /// Performs the next step of a checkpoint.
     pub(crate) fn step(&mut self, job: &mut CheckpointJob) -> io::Result<CheckpointProgress> {
         match &mut job.stage {
+            CheckpointStage::Pages(_) | CheckpointStage::Manifest if job.rows.len() > 0 => {
+                self.write_next_rows(job)
+            }
             CheckpointStage::Pages(changes) => {
-                let (batch, size, pages) = self.encode_page_batch(changes, job.current.cut)?;
+                let (batch, pages) = self.encode_page_batch(changes, job.current.cut)?;
                 job.pages += pages;
                 if batch.is_empty() {
                     let rows = self.encode_manifest_rows(&mut job.current)?;
@@ -199,23 +202,12 @@ impl Checkpointer {
                     job.stage = CheckpointStage::Manifest;
                     return Ok(CheckpointProgress::Wrote(0));
                 }
-                self.write_synced(job, batch, size)
+                job.rows = batch.into_iter();
+                self.write_next_rows(job)
             }
             CheckpointStage::Manifest => {
-                let batch: Vec<_> = job
-                    .rows
-                    .by_ref()
-                    .take(BATCH_BYTES_MAX / super::layout::ROW_VALUE_BYTES_MAX as usize)
-                    .collect();
-                if batch.is_empty() {
-                    job.stage = CheckpointStage::Switch;
-                    return Ok(CheckpointProgress::Wrote(0));
-                }
-                let size = batch
-                    .iter()
-                    .map(|(_, value)| value.as_ref().map_or(0, Vec::len))
-                    .sum();
-                self.write_synced(job, batch, size)
+                job.stage = CheckpointStage::Switch;
+                Ok(CheckpointProgress::Wrote(0))
             }
             CheckpointStage::Switch => {
                 let record = codec::encode(&job.current).map_err(io::Error::other)?;
@@ -266,12 +258,15 @@ impl Checkpointer {
         }
     }
 
-    fn write_synced(
-        &mut self,
-        job: &mut CheckpointJob,
-        batch: Vec<RowChange>,
-        size: usize,
-    ) -> io::Result<CheckpointProgress> {
+    /// Writes and syncs one batch of the job's encoded rows.
+    fn write_next_rows(&mut self, job: &mut CheckpointJob) -> io::Result<CheckpointProgress> {
+        let (mut batch, mut size) = (Vec::new(), 0);
+        while size < BATCH_BYTES_MAX
+            && let Some(row) = job.rows.next()
+        {
+            size += row.1.as_ref().map_or(0, Vec::len);
+            batch.push(row);
+        }
         self.store.write(batch)?;
         // Sync after every batch: sled loses its whole log if a crash tears a long unsynced tail.
         self.store.sync()?;
@@ -279,13 +274,13 @@ impl Checkpointer {
         Ok(CheckpointProgress::Wrote(size as u64))
     }
 
-    /// Encodes the next batch of changed pages, and records them in the manifest. Returns the rows to write, their size
-    /// in bytes, and the number of pages.
+    /// Encodes the next batch of changed pages, and records them in the manifest. Returns the rows to write, and the
+    /// number of pages.
     fn encode_page_batch(
         &mut self,
         changes: &mut vec::IntoIter<PageChange>,
         checkpoint: u64,
-    ) -> io::Result<(Vec<RowChange>, usize, u64)> {
+    ) -> io::Result<(Vec<RowChange>, u64)> {
         let mut batch = Vec::new();
         let mut size = 0;
         let mut pages = 0;
@@ -295,8 +290,7 @@ impl Checkpointer {
         {
             match change {
                 PageChange::Put(key, page) => {
-                    let bytes =
-                        codec::encode(&PageRecord { key, page }).map_err(io::Error::other)?;
+                    let bytes = PageRecord { key, page }.encode()?;
                     let version = PageVersion {
                         cut: checkpoint,
                         size: u32::try_from(bytes.len()).map_err(io::Error::other)?,
@@ -339,7 +333,7 @@ impl Checkpointer {
                 }
             }
         }
-        Ok((batch, size, pages))
+        Ok((batch, pages))
     }
 
     /// Schedules the rows of a page's old version for deletion once the new checkpoint is current.

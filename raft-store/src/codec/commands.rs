@@ -52,9 +52,9 @@ impl EncodedCommand {
     /// The command is larger than a log entry may be.
     pub fn encode(envelope: &Envelope) -> Result<Self, EncodeError> {
         let mut bytes = Vec::with_capacity(256);
-        let version =
-            append_in_oldest_version(envelope, oldest_entry_version(envelope), &mut bytes)?;
-        check_record_size::<Entry>(RECORD_PREFIX_BYTES + bytes.len())?;
+        let since = oldest_entry_version(envelope);
+        let version = append_in_oldest_version(envelope, since, usize::MAX, &mut bytes)?;
+        check_record_size(RECORD_PREFIX_BYTES + bytes.len(), Entry::SIZE_MAX)?;
         Ok(Self {
             version,
             bytes: bytes.into(),
@@ -93,7 +93,7 @@ impl EncodedCommand {
         }
         let value = &self.decode().map_err(EncodeError::Command)?;
         let mut bytes = Vec::with_capacity(self.bytes.len() + 16);
-        append_in_version(value, version, &Cell::new(version), &mut bytes)?;
+        append_in_version(value, version, &Cell::new(version), usize::MAX, &mut bytes)?;
         Ok(Cow::Owned(bytes))
     }
 }
@@ -105,7 +105,7 @@ pub(crate) fn encode_entry_from_commands(
     commands: &[EncodedCommand],
 ) -> Result<Vec<u8>, EncodeError> {
     let size: usize = commands.iter().map(EncodedCommand::size).sum();
-    check_record_size::<Entry>(size)?;
+    check_record_size(size, Entry::SIZE_MAX)?;
     let version = commands.iter().map(|command| command.version).max();
     let version = version.unwrap_or(1);
     let mut bytes =
@@ -114,11 +114,11 @@ pub(crate) fn encode_entry_from_commands(
     // bincode writes a sequence as its length followed by its items. So write the number of commands here, and append
     // their bytes below.
     let head = (stamp, commands.len());
-    append_in_version(&head, version, &Cell::new(version), &mut bytes)?;
+    append_in_version(&head, version, &Cell::new(version), usize::MAX, &mut bytes)?;
     for command in commands {
         bytes.extend_from_slice(&command.bytes_for_version(version)?);
     }
-    check_record_size::<Entry>(bytes.len())?;
+    check_record_size(bytes.len(), Entry::SIZE_MAX)?;
     Ok(bytes)
 }
 

@@ -8,8 +8,10 @@
 //!    ([`allocator::versioned`]), and new enum variants go after the old ones.
 //! 2. A record is written in the oldest version that can represent it, so older binaries can read any record that uses
 //!    no new feature.
-//! 3. The input is checked against [`Record::SIZE_MAX`] before anything is allocated, and trailing bytes are an error.
-//! 4. Undecodable bytes from a disk or a peer cause an error, never a panic.
+//! 3. Every record that can be encoded can be decoded: [`Record::SIZE_MAX`] is the only limit of both directions.
+//!    Trailing bytes are an error.
+//! 4. Undecodable bytes from a disk or a peer cause an error, never a panic. A corrupt length allocates little: texts
+//!    and bytes are first borrowed from the input, and serde reserves at most 1 MiB for a list.
 
 mod commands;
 #[cfg(test)]
@@ -38,9 +40,6 @@ pub const FORMAT: u8 = 1;
 /// The size of a record's prefix: the format byte and the schema version.
 const RECORD_PREFIX_BYTES: usize = 2;
 
-/// Maximum memory that a record's collections may allocate during decoding.
-const DECODE_MEMORY_MAX: usize = 64 << 20;
-
 /// A type that is encoded as a whole record, with a format byte and a schema version.
 pub trait Record: Serialize + DeserializeOwned {
     /// The newest schema version of this record type that this binary can write and read.
@@ -59,9 +58,9 @@ pub trait Record: Serialize + DeserializeOwned {
 #[derive(Debug, Error)]
 pub enum EncodeError {
     /// The record exceeds the maximum size of its type.
-    #[error("the record takes {size} bytes; at most {max} are allowed")]
+    #[error("the record takes {size} bytes or more; at most {max} are allowed")]
     TooLarge {
-        /// The record's encoded size in bytes.
+        /// The number of bytes that were encoded before the encoder gave up.
         size: usize,
         /// The maximum size for the record's type.
         max: usize,
@@ -118,8 +117,16 @@ pub enum DecodeError {
 /// # Errors
 /// The record is larger than [`Record::SIZE_MAX`].
 pub fn encode<T: Record>(record: &T) -> Result<Vec<u8>, EncodeError> {
+    encode_within(record, T::SIZE_MAX)
+}
+
+/// Encodes a record, but gives up soon after `size_max` bytes, however large the record is.
+///
+/// # Errors
+/// The record is larger than `size_max`, or than [`Record::SIZE_MAX`].
+pub fn encode_within<T: Record>(record: &T, size_max: usize) -> Result<Vec<u8>, EncodeError> {
     let mut bytes = Vec::new();
-    encode_into(record, &mut bytes)?;
+    append_record(record, size_max.min(T::SIZE_MAX), &mut bytes)?;
     Ok(bytes)
 }
 
@@ -128,13 +135,19 @@ pub fn encode<T: Record>(record: &T) -> Result<Vec<u8>, EncodeError> {
 /// # Errors
 /// The record is larger than [`Record::SIZE_MAX`].
 pub fn encode_into<T: Record>(record: &T, bytes: &mut Vec<u8>) -> Result<(), EncodeError> {
+    append_record(record, T::SIZE_MAX, bytes)
+}
+
+fn append_record<T: Record>(
+    record: &T,
+    size_max: usize,
+    bytes: &mut Vec<u8>,
+) -> Result<(), EncodeError> {
     let start = bytes.len();
     bytes.extend_from_slice(&[FORMAT, T::VERSION]);
-    let written = append_in_oldest_version(record, record.oldest_version(), bytes);
-    let result = written.and_then(|version| {
-        bytes[start + 1] = version;
-        check_record_size::<T>(bytes.len() - start)
-    });
+    let written = append_in_oldest_version(record, record.oldest_version(), size_max, bytes);
+    let written = check_record_size(bytes.len() - start, size_max).and(written);
+    let result = written.map(|version| bytes[start + 1] = version);
     if result.is_err() {
         bytes.truncate(start);
     }
@@ -142,7 +155,7 @@ pub fn encode_into<T: Record>(record: &T, bytes: &mut Vec<u8>) -> Result<(), Enc
 }
 
 /// Appends a value in the schema version `version`, without a record prefix. If the value sets a field that this
-/// version lacks, raises `needed` to a version that has the field.
+/// version lacks, raises `needed` to a version that has the field. May give up once the value exceeds `size_max`.
 ///
 /// Every value is encoded here and decoded in [`decode_payload`], even if it has no versioned field, because each
 /// further serializer or deserializer would make the compiler generate the code for all types again.
@@ -150,6 +163,7 @@ fn append_in_version<T: Serialize>(
     value: &T,
     version: u8,
     needed: &Cell<u8>,
+    size_max: usize,
     bytes: &mut Vec<u8>,
 ) -> Result<(), EncodeError> {
     let written = Written {
@@ -157,21 +171,27 @@ fn append_in_version<T: Serialize>(
         version,
         needed,
     };
-    bincode::serde::encode_into_writer(written, VecWriter(bytes), bincode::config::standard())
-        .map_err(EncodeError::Encoder)
+    let end = bytes.len().saturating_add(size_max);
+    bincode::serde::encode_into_writer(
+        written,
+        VecWriter { bytes, end },
+        bincode::config::standard(),
+    )
+    .map_err(EncodeError::Encoder)
 }
 
 /// Appends a value in the oldest version, from `since` on, that can represent it. Returns that version.
 fn append_in_oldest_version(
     value: &impl Serialize,
     since: u8,
+    size_max: usize,
     bytes: &mut Vec<u8>,
 ) -> Result<u8, EncodeError> {
     let start = bytes.len();
     let needed = Cell::new(since);
     loop {
         let version = needed.get();
-        let result = append_in_version(value, version, &needed, bytes);
+        let result = append_in_version(value, version, &needed, size_max, bytes);
         if needed.get() == version {
             return result.map(|()| version);
         }
@@ -179,25 +199,29 @@ fn append_in_oldest_version(
     }
 }
 
-fn check_record_size<T: Record>(size: usize) -> Result<(), EncodeError> {
-    if size <= T::SIZE_MAX {
+fn check_record_size(size: usize, max: usize) -> Result<(), EncodeError> {
+    if size <= max {
         return Ok(());
     }
-    Err(EncodeError::TooLarge {
-        size,
-        max: T::SIZE_MAX,
-    })
+    Err(EncodeError::TooLarge { size, max })
 }
 
 /// A bincode writer that appends to a `Vec`. bincode mostly writes single bytes, for which `std::io::Write` is slow.
-struct VecWriter<'a>(&'a mut Vec<u8>);
+struct VecWriter<'a> {
+    bytes: &'a mut Vec<u8>,
+    /// The length of `bytes` beyond which the next write of several bytes fails.
+    end: usize,
+}
 
 impl Writer for VecWriter<'_> {
     #[inline]
     fn write(&mut self, bytes: &[u8]) -> Result<(), bincode::error::EncodeError> {
         match bytes {
-            [byte] => self.0.push(*byte),
-            _ => self.0.extend_from_slice(bytes),
+            [byte] => self.bytes.push(*byte),
+            _ if self.bytes.len() > self.end => {
+                return Err(bincode::error::EncodeError::UnexpectedEnd);
+            }
+            _ => self.bytes.extend_from_slice(bytes),
         }
         Ok(())
     }
@@ -232,7 +256,7 @@ pub fn decode<T: Record>(bytes: &[u8]) -> Result<T, DecodeError> {
 /// Decodes a value of the schema version `version` that takes all of `payload`. The caller must have checked the
 /// payload's size.
 fn decode_payload<T: DeserializeOwned>(payload: &[u8], version: u8) -> Result<T, DecodeError> {
-    let config = bincode::config::standard().with_limit::<DECODE_MEMORY_MAX>();
+    let config = bincode::config::standard();
     let (decoded, read) =
         bincode::serde::seed_decode_from_slice(Seed::<T>::new(version), payload, config)
             .map_err(DecodeError::Decoder)?;

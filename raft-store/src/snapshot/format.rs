@@ -100,8 +100,7 @@ impl SnapshotEncoder {
 
     /// Encodes a page.
     pub(crate) fn encode_page(&mut self, key: PageKey, page: Page) -> io::Result<()> {
-        let record = codec::encode(&PageRecord { key, page }).map_err(io::Error::other)?;
-        self.append_length_prefixed(&record);
+        self.append_length_prefixed(&PageRecord { key, page }.encode()?);
         self.pages += 1;
         Ok(())
     }
@@ -129,8 +128,7 @@ impl SnapshotEncoder {
     }
 
     fn append_length_prefixed(&mut self, record: &[u8]) {
-        let size =
-            u32::try_from(record.len()).expect("a record's size is bounded, far below 4 GiB");
+        let size = u32::try_from(record.len()).expect("a record is smaller than 4 GiB");
         self.buffer.extend_from_slice(&size.to_le_bytes());
         self.buffer.extend_from_slice(record);
     }
@@ -240,13 +238,16 @@ impl<'a> SnapshotReader<'a> {
             self.buffer.drain(..self.start);
             self.start = 0;
             let have = self.buffer.len();
+            // The size comes from the file and may be corrupt, so compare a large one with the file before allocating.
+            if size > READ_CHUNK_BYTES {
+                let file_size = self.file.size().map_err(|source| self.read_error(source))?;
+                if self.offset + (size - have) as u64 > file_size {
+                    return Err(self.corruption_error("it is cut short"));
+                }
+            }
             resize_with_zeros(&mut self.buffer, have + READ_CHUNK_BYTES.max(size));
             let read = self.file.read_at(self.offset, &mut self.buffer[have..]);
-            let read = read.map_err(|source| SnapshotError::Io {
-                action: "reading",
-                path: self.path.to_owned(),
-                source,
-            })?;
+            let read = read.map_err(|source| self.read_error(source))?;
             self.offset += read as u64;
             self.buffer.truncate(have + read);
             if self.buffer.len() < size {
@@ -308,20 +309,21 @@ impl<'a> SnapshotReader<'a> {
                 Ok(None)
             };
         }
-        if size as usize > PageRecord::SIZE_MAX {
-            return Err(self.corruption_error("a page is too large"));
-        }
         self.read_bytes(size as usize).map(Some)
     }
 
     fn has_trailing_bytes(&self) -> Result<bool, SnapshotError> {
         let read = self.file.read_at(self.offset, &mut [0]);
         read.map(|read| read > 0)
-            .map_err(|source| SnapshotError::Io {
-                action: "reading",
-                path: self.path.to_owned(),
-                source,
-            })
+            .map_err(|source| self.read_error(source))
+    }
+
+    fn read_error(&self, source: io::Error) -> SnapshotError {
+        SnapshotError::Io {
+            action: "reading",
+            path: self.path.to_owned(),
+            source,
+        }
     }
 
     fn corruption_error(&self, problem: &'static str) -> SnapshotError {

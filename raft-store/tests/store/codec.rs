@@ -4,6 +4,7 @@ use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
+use allocator::command::Entry;
 use expect_test::{Expect, expect};
 use openraft::EntryPayload;
 use raft_store::codec::{
@@ -153,4 +154,23 @@ fn oversized_record_is_neither_encoded_nor_decoded() {
     let promising = [&[1, 1, 1, 1, 1, 1, 253][..], &u64::MAX.to_le_bytes()].concat();
     let error = codec::decode::<EntryRecord>(&promising).expect_err("the bytes are not there");
     assert!(matches!(error, DecodeError::Decoder(_)), "{error:?}");
+}
+
+#[test]
+fn corrupt_length_anywhere_in_a_record_allocates_no_memory() {
+    // No host has this much memory, so an attempt to allocate it would end the test.
+    let huge_length = [&[253][..], &(1_u64 << 60).to_le_bytes()].concat();
+    let payload = create_tenants_payload(&["alpha".to_owned()]);
+    let entry = codec::encode(&payload.decode().expect("it was just encoded"));
+    let membership = codec::encode(&EntryRecord::from(LogEntry {
+        log_id: log_id(1, 1),
+        payload: EntryPayload::Membership(sample_membership()),
+    }));
+    for bytes in [entry, membership].map(|it| it.expect("it is small")) {
+        for at in 2..bytes.len() {
+            let corrupt = [&bytes[..at], &huge_length].concat();
+            assert!(codec::decode::<Entry>(&corrupt).is_err());
+            assert!(codec::decode::<EntryRecord>(&corrupt).is_err());
+        }
+    }
 }

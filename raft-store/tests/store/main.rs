@@ -8,6 +8,7 @@ mod crash_matrix;
 mod crashes;
 mod damage;
 mod failures;
+mod large_pages;
 mod log;
 mod network_config;
 mod pace;

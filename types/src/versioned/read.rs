@@ -76,13 +76,24 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Reading<D> {
         deserialize_i8(), deserialize_i16(), deserialize_i32(), deserialize_i64(), deserialize_i128(),
         deserialize_u8(), deserialize_u16(), deserialize_u32(), deserialize_u64(), deserialize_u128(),
         deserialize_f32(), deserialize_f64(), deserialize_char(),
-        deserialize_str(), deserialize_string(), deserialize_bytes(), deserialize_byte_buf(),
+        deserialize_str(), deserialize_bytes(),
         deserialize_option(), deserialize_unit(), deserialize_unit_struct(name: &'static str),
         deserialize_seq(), deserialize_tuple(length: usize),
         deserialize_tuple_struct(name: &'static str, length: usize),
         deserialize_map(), deserialize_struct(name: &'static str, fields: &'static [&'static str]),
         deserialize_enum(name: &'static str, variants: &'static [&'static str]),
         deserialize_identifier(), deserialize_ignored_any(),
+    }
+
+    /// Borrows the text from the input. For an owned text, bincode would allocate the stated length before it checks
+    /// that the input is so long.
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.deserialize_str(visitor)
+    }
+
+    /// Borrows the bytes from the input, for the same reason as [`Self::deserialize_string`].
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.deserialize_bytes(visitor)
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(

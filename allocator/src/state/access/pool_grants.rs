@@ -7,23 +7,12 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use crate::record::{Credential, GrantedPool, PoolId};
+use crate::record::{GrantedPool, PoolId};
 use crate::state::find::{pool_find_or_reject, pools_by_name_or_alias};
+use crate::state::grants::granted_pool_exists;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::types::{CredentialSpec, Grant, PoolGrant, Rejection, Role};
-
-/// The pools of the credential's grant at index `grant`, except those that no longer exist.
-pub(crate) fn granted_pools(
-    store: &Store,
-    credential: &Credential,
-    grant: usize,
-) -> impl Iterator<Item = PoolId> {
-    let listed = credential.pools.get(grant).into_iter().flatten();
-    listed
-        .filter(|granted| exists(store, **granted))
-        .map(|granted| granted.id)
-}
 
 /// Rebuilds a grant with the current names of `pools`. If no pool is left, the result is the role `viewer` in the
 /// grant's tenant.
@@ -96,7 +85,7 @@ pub(crate) fn grant_split_parts(txn: &mut Txn<'_>, whole: GrantedPool, parts: &[
             .iter_mut()
             .filter(|listed| listed.contains(&whole))
         {
-            pools.retain(|granted| exists(txn.store(), *granted));
+            pools.retain(|granted| granted_pool_exists(txn.store(), *granted));
             pools.extend(&parts);
         }
         txn.credential_replace(id, credential);
@@ -109,11 +98,6 @@ pub(crate) fn granted_pool(store: &Store, id: PoolId) -> GrantedPool {
         id,
         created_revision,
     }
-}
-
-fn exists(store: &Store, granted: GrantedPool) -> bool {
-    let pool = store.tables().pools.get(granted.id);
-    pool.is_some_and(|pool| pool.created_revision == granted.created_revision)
 }
 
 /// The pools that a requested grant names. An alias that covers only part of a pool is rejected, because the role would

@@ -15,6 +15,7 @@ use crate::state::claims::idempotency::first_differing_claim_field;
 use crate::state::find::{
     claim_find, pools_by_name_or_alias, resolve_pool_or_alias, tenant_find_or_reject,
 };
+use crate::state::grants::granted_pools;
 use crate::state::store::Store;
 use crate::state::store::journal::UndoEntry;
 use crate::state::store::pool_limit::{PoolLimit, is_within_pool_limit, lineage};
@@ -23,8 +24,6 @@ use crate::types::{
     ClaimFrom, ClaimSpec, Command, Conditional, Name, Operation, Outcome, Permission, PlanAction,
     PoolLimitCause, PoolPlace, PoolRef, PoolSource, PoolSpec, Rejection, Sharing, SliceWrite,
 };
-
-use super::pool_grants::granted_pools;
 
 /// The pools of `tenant` in which these credentials have the permission; `None` if there is no such pool.
 pub(super) fn pool_limit_of<'s>(

@@ -89,7 +89,7 @@ pub(super) fn claim_import(
         end_replaced_claim(txn, id);
     }
     if spec.recovery {
-        evict_backup_allocations(txn, pool, cidr)?;
+        evict_backup_allocations(txn, &spec.tenant, pool, cidr)?;
     }
     let store = txn.store();
     // Only a recovery may take another tenant's gateway, because the holder may have had the address before it became a

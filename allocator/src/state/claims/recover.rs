@@ -10,6 +10,7 @@
 //! 2. In an open pool, a recovery claim is an ordinary claim for an exact block. It replaces nothing, except that a
 //!    load balancer controller ends the grace period of an address that the same controller has released.
 //! 3. A rejected recovery claim changes nothing.
+//! 4. Only an operator of the pool's tenant replaces the claim or host block of another tenant than the request's.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -22,6 +23,7 @@ use crate::rules::VersionedRule;
 use crate::state::find::{
     claim_find, pool_find, resolve_pools_for_block, tenant_find_or_reject, tenant_name,
 };
+use crate::state::grants::is_operator_of_pool;
 use crate::state::pools::closing::PoolCreationOrigin;
 use crate::state::pools::constraints::check_block_in_pool;
 use crate::state::pools::create::pool_create_with_origin;
@@ -34,8 +36,8 @@ use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::state::views::allocation_view;
 use crate::state::views::claims::claim_view_by_id;
 use crate::types::{
-    ChildBlock, ClaimFrom, ClaimSpec, EventKind, Manager, NodeBlock, Outcome, PoolSource, PoolSpec,
-    Prefix, Purpose, Rejection, len_to_u64,
+    ChildBlock, ClaimFrom, ClaimSpec, EventKind, Manager, Name, NodeBlock, Outcome, PoolSource,
+    PoolSpec, Prefix, Purpose, Rejection, len_to_u64,
 };
 
 use super::checks::validate_claim_fields;
@@ -79,7 +81,7 @@ pub(crate) fn pool_recover(txn: &mut Txn<'_>, spec: &PoolSpec) -> Result<Outcome
                     .skip(1)
                     .map(|child_cidr| child_cidr.cidr);
                 for cidr in [cidr].into_iter().chain(further) {
-                    evict_backup_allocations(txn, *parent, cidr)?;
+                    evict_backup_allocations(txn, &spec.tenant, *parent, cidr)?;
                 }
             }
         }
@@ -120,7 +122,7 @@ fn claim_recover_attempt(txn: &mut Txn<'_>, spec: &ClaimSpec) -> Result<Outcome,
     };
     match pool {
         Some(pool) => {
-            evict_backup_allocations(txn, pool, cidr)?;
+            evict_backup_allocations(txn, &spec.tenant, pool, cidr)?;
             if spec.manager == Some(Manager::LoadBalancers) {
                 end_grace_period_of_controller(txn, spec, pool, cidr)?;
             }
@@ -237,26 +239,33 @@ fn host_block_recover(
     Ok(id.expect("the block was just created"))
 }
 
-/// In a closed pool, ends the backup's allocations that overlap `cidr`. Fails if an overlapping allocation must stay
-/// (invariant 1). Does nothing in an open pool.
+/// In a closed pool, ends the backup's allocations that overlap `cidr`, which `tenant` recovers. Fails if an
+/// overlapping allocation must stay (invariants 1 and 4). Does nothing in an open pool.
 pub(crate) fn evict_backup_allocations(
     txn: &mut Txn<'_>,
+    tenant: &Name,
     pool: PoolId,
     cidr: Prefix,
 ) -> Result<(), Rejection> {
     if !txn.store().pool(pool).is_closed() {
         return Ok(());
     }
-    for id in allocations_overlapping(txn.store(), pool, cidr)? {
+    let store = txn.store();
+    let is_confined = store.is_rule_active(VersionedRule::RecoveryRespectsTenants)
+        && !is_operator_of_pool(store, txn.credential(), pool);
+    let only_of = is_confined.then_some(tenant);
+    for id in allocations_overlapping(store, pool, cidr)? {
         // The allocation is gone if it belonged to a child pool that an earlier iteration deleted.
         let Some(allocation) = txn.store().tables().allocations.get(id) else {
             continue;
         };
         match allocation.holder {
-            Holder::Claim(_) if is_replaceable_by_recovery(txn.store(), id) => {
+            Holder::Claim(_) if is_replaceable_by_recovery(txn.store(), id, only_of) => {
                 end_replaced_claim(txn, id);
             }
-            Holder::Child { pool: child } if is_abandoned_host_block(txn.store(), child)? => {
+            Holder::Child { pool: child }
+                if is_abandoned_host_block(txn.store(), child, only_of)? =>
+            {
                 for claim in child_pool_allocations(txn.store(), child)? {
                     end_replaced_claim(txn, claim);
                 }
@@ -276,21 +285,31 @@ pub(crate) fn evict_backup_allocations(
     Ok(())
 }
 
-fn is_replaceable_by_recovery(store: &Store, id: AllocationId) -> bool {
+/// Whether the allocation is a claim that nobody has recovered. If `only_of` is set, the claim must be of that tenant.
+fn is_replaceable_by_recovery(store: &Store, id: AllocationId, only_of: Option<&Name>) -> bool {
     let allocation = store.allocation(id);
-    allocation.purpose() == Purpose::Claim && !is_confirmed_since_restore(store, allocation)
+    let tenant = allocation.claim().map(|it| tenant_name(store, it.tenant));
+    allocation.purpose() == Purpose::Claim
+        && !is_confirmed_since_restore(store, allocation)
+        && (only_of.is_none() || only_of == tenant)
 }
 
-/// Whether the pool is a host's child pool from the backup, in which that host has recovered nothing.
-fn is_abandoned_host_block(store: &Store, id: PoolId) -> Result<bool, Rejection> {
+/// Whether the pool is a host's child pool from the backup, in which that host has recovered nothing. If `only_of` is
+/// set, the pool and its claims must be of that tenant.
+fn is_abandoned_host_block(
+    store: &Store,
+    id: PoolId,
+    only_of: Option<&Name>,
+) -> Result<bool, Rejection> {
     let pool = store.pool(id);
-    if !pool.is_host_block() || !pool.is_closed() {
+    let is_foreign = only_of.is_some_and(|tenant| *tenant != pool.spec.tenant);
+    if !pool.is_host_block() || !pool.is_closed() || is_foreign {
         return Ok(false);
     }
     let claims = child_pool_allocations(store, id)?;
     Ok(claims
         .into_iter()
-        .all(|id| is_replaceable_by_recovery(store, id)))
+        .all(|id| is_replaceable_by_recovery(store, id, only_of)))
 }
 
 /// All allocations of a child pool but its own reservations.

@@ -53,6 +53,11 @@ impl State {
         self.store.memory_use()
     }
 
+    /// Whether a live or ended claim is so large that a short request about it has a large result.
+    pub fn has_large_claims(&self) -> bool {
+        self.store.memory_counts().large_claims > 0
+    }
+
     /// The memory budgets that the voters have reported, by node.
     pub fn memory_budgets(&self) -> &[MemoryBudget] {
         self.store.memory_budgets()

@@ -6,10 +6,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::record::{Pool, PoolId};
-use crate::state::access::effective_grants;
-use crate::state::access::pool_grants::granted_pools;
 use crate::state::claims::pool_selection::CANDIDATE_POOLS_MAX;
 use crate::state::find::tenant_name;
+use crate::state::grants::{effective_grants, granted_pools};
 use crate::state::store::Store;
 use crate::state::store::pool_limit::lineage;
 use crate::state::validation::plan_blocked_rejection;

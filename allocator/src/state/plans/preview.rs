@@ -4,6 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
+use crate::digest::take_within_bytes;
 use crate::record::{AllocationId, Pool, PoolId};
 use crate::state::layout::holder_subnet_and_gateway;
 use crate::state::store::Store;
@@ -22,6 +23,9 @@ use super::validated::{ValidatedPlan, pool_after_plan};
 const PLAN_RESULT_HOLDERS_MAX: usize = 100;
 /// Maximum number of entries in each of the result's lists `before`, `after` and `routes`.
 const PREVIEW_POOLS_MAX: usize = 1_000;
+/// Maximum size of each of the result's lists `before`, `after` and `merged`, so that the result fits a message between
+/// nodes.
+const PREVIEW_LIST_BYTES_MAX: u64 = 8 << 20;
 
 /// Describes the change, except for the field `access`. Fails if the request has an `at_revision`, and an affected pool
 /// or claim is newer than that revision.
@@ -206,9 +210,8 @@ fn pool_trees_before_and_after(
         pools.retain(|(pool, _)| pool.tenant == draft.tenant);
         pools.sort_by_key(|(pool, _)| (pool.depth, pool.blocks.first().map(|block| block.cidr)));
         let shown = pools.into_iter().take(PREVIEW_POOLS_MAX);
-        shown
-            .map(|(pool, claims)| to_plan_pool(pool, claims))
-            .collect()
+        let shown = shown.map(|(pool, claims)| to_plan_pool(pool, claims));
+        take_within_bytes(shown, PREVIEW_LIST_BYTES_MAX).collect()
     };
     (tree(before.collect()), tree(after.collect()))
 }
@@ -237,7 +240,7 @@ fn merge_participant_views(store: &Store, plan: &ValidatedPlan) -> Vec<PoolView>
         ..pool_view(store, *kept)
     };
     let others = draft.removed_pools.keys().map(|id| pool_view(store, *id));
-    [kept].into_iter().chain(others).collect()
+    take_within_bytes([kept].into_iter().chain(others), PREVIEW_LIST_BYTES_MAX).collect()
 }
 
 fn to_plan_pool(pool: &Pool, claims: u64) -> PlanPool {

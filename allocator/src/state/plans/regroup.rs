@@ -8,12 +8,13 @@ use alloc::vec::Vec;
 use ipam_types::prefix_set::{coalesce_blocks, subnets};
 
 use crate::legacy;
-use crate::record::{PoolBlock, PoolId};
+use crate::record::{MemoryFootprint, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::find::pool_find_or_reject;
 use crate::state::layout::{resolve_gateway, shortest_prefix_length};
 use crate::state::pools::fields::CONTROLLERS_MAX;
 use crate::state::pools::taken_from::has_name_or_alias;
+use crate::state::size_limits::check_copied_bytes;
 use crate::state::store::Store;
 use crate::state::validation::{
     check_label_counts, count_limit_check, invalid_field_rejection, plan_blocked_rejection,
@@ -42,6 +43,9 @@ pub(super) fn draft_pool_split(
     let parts = split_part_blocks(store, id, length, routed)?;
     let names = split_part_names(store, id, parts.len(), names)?;
     check_split_keeps_gateway(store, id, &parts)?;
+    // Each part begins as a copy of the whole pool, so check before the parts are drafted.
+    let copies = len_to_u64(parts.len());
+    check_copied_bytes(store, pool.footprint().saturating_mul(copies))?;
     let aliases = aliases_for_successors(pool);
     for alias in &aliases {
         let others = store

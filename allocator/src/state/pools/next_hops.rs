@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use crate::record::{GatewayRole, Pool, PoolId};
 use crate::rules::VersionedRule;
+use crate::state::size_limits::check_copied_bytes;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::views::effective_network_config;
@@ -53,8 +54,10 @@ pub(crate) fn next_hops_of_routes(store: &Store, routes: Option<&[Route]>) -> Ve
 }
 
 /// Updates the next hops of the descendants that inherit an edited pool's routes. Fails if a descendant would get too
-/// many exclusions.
+/// many exclusions, or all of them together too much memory.
 pub(super) fn pass_on_next_hops(txn: &mut Txn<'_>, edited: PoolId) -> Result<(), Rejection> {
+    let objects_bytes = |txn: &Txn<'_>| txn.store().memory_counts().objects_bytes;
+    let before = objects_bytes(txn);
     let mut parents = Vec::from([edited]);
     while let Some(parent) = parents.pop() {
         let store = txn.store();
@@ -64,6 +67,7 @@ pub(super) fn pass_on_next_hops(txn: &mut Txn<'_>, edited: PoolId) -> Result<(),
             .collect();
         for id in &heirs {
             inherit_next_hops(txn, *id)?;
+            check_copied_bytes(txn.store(), objects_bytes(txn).saturating_sub(before))?;
         }
         parents.extend(heirs);
     }

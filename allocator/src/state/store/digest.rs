@@ -47,6 +47,7 @@ impl Store {
         self.digest_sum = self
             .digest_sum
             .wrapping_add(self.hasher.hash_record(table, index, record));
+        self.measure_hashed_record(table, AddOrRemove::Add);
     }
 
     pub(super) fn subtract_from_digest_and_memory<T: Serialize + MemoryFootprint>(
@@ -60,5 +61,6 @@ impl Store {
         self.digest_sum = self
             .digest_sum
             .wrapping_sub(self.hasher.hash_record(table, index, record));
+        self.measure_hashed_record(table, AddOrRemove::Remove);
     }
 }

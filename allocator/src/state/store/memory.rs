@@ -7,9 +7,11 @@ use super::Store;
 use super::index::usage::AddOrRemove;
 use super::tables::Tables;
 
+/// The memory from which a claim counts as large. A claim with the largest selector takes more than 1 MiB.
+const LARGE_CLAIM_BYTES: u64 = 64 << 10;
+
 /// The state's estimated memory in bytes, as sums of the records' [`MemoryFootprint`]s.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[expect(clippy::struct_field_names, reason = "units go last")]
 pub(crate) struct MemoryCounts {
     /// The bytes of tenants, pools, classes, allocations, scopes, suspects and credentials.
     pub(crate) objects_bytes: u64,
@@ -17,6 +19,8 @@ pub(crate) struct MemoryCounts {
     /// name.
     texts_bytes: u64,
     pub(crate) history_bytes: u64,
+    /// The number of live and ended claims that take at least [`LARGE_CLAIM_BYTES`].
+    pub(crate) large_claims: u64,
 }
 
 impl MemoryCounts {
@@ -52,7 +56,16 @@ impl MemoryCounts {
             | table::REPLACED_TABLE_ID => &mut self.history_bytes,
             _ => &mut self.objects_bytes,
         };
-        step.apply_to_counter(sum, record.footprint());
+        let bytes = record.footprint();
+        step.apply_to_counter(sum, bytes);
+        if bytes >= LARGE_CLAIM_BYTES
+            && matches!(
+                table,
+                table::ALLOCATIONS_TABLE_ID | table::ENDED_ALLOCATIONS_TABLE_ID
+            )
+        {
+            step.apply_to_counter(&mut self.large_claims, 1);
+        }
     }
 
     pub(crate) fn to_memory_use(self) -> MemoryUse {

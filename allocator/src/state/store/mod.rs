@@ -15,6 +15,7 @@ pub(super) mod journal;
 pub(super) mod keys;
 pub(super) mod memory;
 mod meta;
+pub(super) mod oversize;
 pub(super) mod persistence;
 pub(super) mod pool_limit;
 mod records;
@@ -39,6 +40,7 @@ use index::pool::PoolIndex;
 use interner::StringInterner;
 use journal::UndoEntry;
 use memory::MemoryCounts;
+use oversize::Oversize;
 use tables::Tables;
 
 /// The records of the state, and everything that is derived from them.
@@ -52,6 +54,7 @@ pub(crate) struct Store {
     digest_sum: u128,
     hasher: RecordHasher,
     memory: MemoryCounts,
+    oversize: Oversize,
     /// The epoch that is stamped on changed pages.
     epoch: u64,
     /// Whether a savepoint is open, so that writes are journaled.
@@ -75,6 +78,7 @@ impl Store {
             digest_sum: 0,
             hasher: RecordHasher::default(),
             memory: MemoryCounts::default(),
+            oversize: Oversize::default(),
             epoch: LOADED.saturating_add(1),
             is_journaling: false,
             is_rolling_back: false,

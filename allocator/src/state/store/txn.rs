@@ -1,6 +1,6 @@
 //! The transaction of one command. The other files of the store add the write methods to `Txn`.
 
-use crate::types::{Answer, Outcome, Rejection, Swept};
+use crate::types::{Answer, Outcome, PresentedCredential, Rejection, Swept};
 
 use super::Store;
 use super::memory::MemoryAlarm;
@@ -15,6 +15,8 @@ pub(crate) struct Txn<'a> {
     actor: RequestActor<'a>,
     /// The memory alarm, if it was raised when the command began.
     alarm: Option<MemoryAlarm>,
+    /// The credential that the command carries.
+    credential: Option<&'a PresentedCredential>,
     /// The pools to which the command's role confines it; `None` if the role has no such limit.
     pool_limit: Option<PoolLimit>,
     /// Whether the command has created its revision.
@@ -60,6 +62,7 @@ impl<'a> Txn<'a> {
             store,
             actor,
             alarm,
+            credential: None,
             pool_limit: None,
             has_new_revision: false,
             ordinal: 0,
@@ -102,8 +105,16 @@ impl<'a> Txn<'a> {
         self.pool_limit.as_ref()
     }
 
-    pub(crate) fn set_pool_limit(&mut self, limit: Option<PoolLimit>) {
-        self.pool_limit = limit;
+    pub(crate) fn credential(&self) -> Option<&'a PresentedCredential> {
+        self.credential
+    }
+
+    pub(crate) fn set_caller(
+        &mut self,
+        credential: Option<&'a PresentedCredential>,
+        limit: Option<PoolLimit>,
+    ) {
+        (self.credential, self.pool_limit) = (credential, limit);
     }
 
     /// Returns the command's revision. The first call creates it.

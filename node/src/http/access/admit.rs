@@ -130,7 +130,8 @@ impl AccessControl {
             .or_else(|| identity.credential_with(is_for_node))
             .or_else(|| identity.credential_with(|it| it.covers_in_pools(permission, tenant)));
         if let Some(credential) = permitting {
-            return Ok(identity.presented_credential(credential, tenant));
+            let version = self.replica.applied().version();
+            return Ok(identity.presented_credential(credential, tenant, version));
         }
         if let Some(tenant) = tenant.filter(|tenant| !identity.has_role_in_tenant(tenant)) {
             return Err(hidden_tenant_problem(

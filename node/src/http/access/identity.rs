@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use allocator::access::{Grant, Permission, PresentedCredential};
 use allocator::name::Name;
+use allocator::rules::VersionedRule;
 use allocator::state::Held;
 
 use crate::replica::active_tenants::Requester;
@@ -52,16 +53,27 @@ impl CallerIdentity {
     }
 
     /// Returns `credential` in the form that a command carries. The result also lists the caller's other credentials
-    /// that may claim from specific pools of `tenant`, because such access roles add up.
+    /// that may claim from specific pools of `tenant`, because such access roles add up. From the state `version` 9 on,
+    /// it also lists those that make the caller an operator, because a recovery in a shared pool may need that role in
+    /// the pool's tenant.
     pub(super) fn presented_credential(
         &self,
         credential: &Held,
         tenant: Option<&Name>,
+        version: u32,
     ) -> PresentedCredential {
-        let has_pools = |other: &&Held| {
+        let lists_operators = version >= VersionedRule::RecoveryRespectsTenants.since_version();
+        let is_operator = |grant: &Grant| {
+            grant.covers(Permission::Manage, grant.tenant())
+                || grant.covers_in_pools(Permission::Manage, grant.tenant())
+        };
+        let is_listed = |other: &&Held| {
             let mut grants = other.spec.grants.iter();
             other.id != credential.id
-                && grants.any(|it| it.covers_in_pools(Permission::Claim, tenant))
+                && grants.any(|it| {
+                    it.covers_in_pools(Permission::Claim, tenant)
+                        || (lists_operators && is_operator(it))
+                })
         };
         PresentedCredential {
             id: credential.id,
@@ -69,7 +81,7 @@ impl CallerIdentity {
             others: self
                 .credentials
                 .iter()
-                .filter(has_pools)
+                .filter(is_listed)
                 .map(|it| it.id)
                 .collect(),
         }

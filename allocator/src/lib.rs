@@ -30,8 +30,8 @@ mod types;
 
 pub use ipam_types::{
     access, answer, cascade, cells, class, command, count, edit, filter, history, legacy,
-    lifecycle, name, network_config, owners, plan, prefix, reconcile, recovery, settings, slice,
-    versioned, view, vlan, watch,
+    lifecycle, listing, name, network_config, owners, plan, prefix, reconcile, recovery, settings,
+    slice, versioned, view, vlan, watch,
 };
 pub use state::{State, search};
 

@@ -88,6 +88,8 @@ bugs! {
     ImportedGraceEndless => "imported-grace-endless",
     /// Storage refuses a page above 16 MiB, and no command is refused for the size of a record.
     LargePagesAreRefused => "large-pages-are-refused",
+    /// A page continues after the last key in the current order, whatever has been renamed or has ended since.
+    PagesIgnoreMoves => "pages-ignore-moves",
 }
 
 /// Whether a bug is in effect.

@@ -154,6 +154,9 @@ rules! {
     /// Only an operator of the pool's tenant recovers a block that another tenant has in the backup. Before, any caller
     /// that could claim from the pool replaced that tenant's claim or host block.
     RecoveryRespectsTenants => 9,
+    /// A claim's allocation keeps its ID through a rename, handover or growth, because the ID orders searches. Page
+    /// tokens include their listing. Before, the allocation got the lowest vacant ID, and a token had only a key.
+    ListingsKeepTheirOrder => 9,
 }
 
 impl VersionedRule {

@@ -2,8 +2,8 @@
 
 pub(crate) use ipam_types::{
     access::*, answer::*, cascade::*, class::*, command::*, count::*, edit::*, filter::*,
-    history::*, lifecycle::*, name::*, network_config::*, owners::*, plan::*, prefix::*,
-    reconcile::*, recovery::*, settings::*, slice::*, view::*, vlan::*, watch::*,
+    history::*, lifecycle::*, listing::*, name::*, network_config::*, owners::*, plan::*,
+    prefix::*, reconcile::*, recovery::*, settings::*, slice::*, view::*, vlan::*, watch::*,
 };
 
 pub(crate) use crate::memory::*;

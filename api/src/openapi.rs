@@ -211,7 +211,7 @@ fn paginated_list_schema(schema: &str) -> Value {
         "properties": {
             "items": { "type": "array", "items": schema_ref(schema) },
             "nextPageToken": { "type": "string", "description": "The token for the next page. Absent on the last page." },
-            "revision": { "type": "integer", "format": "int64", "description": "The revision at which the page was read." },
+            "revision": { "type": "integer", "format": "int64", "description": "The revision at which the listing's first page was read. A watch from this revision has every later change." },
         },
     });
     if matches!(schema, "Holding" | "Change" | "ObjectChange" | "SearchHit") {

@@ -56,6 +56,7 @@ const SIMULATION_BUGS: [(Bug, u64, &str);
     (Bug::RenumberedOnEdit, 1, "what was acknowledged stays"),
     (Bug::RestoredPoolOpen, 13, "no address has two holders"),
     (Bug::RevokedTokenAccepted, 2, "a revoked token is refused"),
+    (Bug::PagesIgnoreMoves, 1, "listing"),
 ];
 
 /// Any change of the workload changes what a seed does, so the test searches this many seeds for each bug.

@@ -36,6 +36,7 @@ mod fullness;
 pub mod history;
 pub mod legacy;
 pub mod lifecycle;
+pub mod listing;
 mod manager;
 pub mod memory;
 pub mod name;

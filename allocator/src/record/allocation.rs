@@ -162,6 +162,13 @@ impl Allocation {
         self.claim()?.lifecycle.as_deref()
     }
 
+    /// Whether the allocation continues an earlier one of its claim, after a rename, move, handover or growth.
+    pub(crate) fn is_successor(&self) -> bool {
+        self.lifecycle().is_some_and(|lifecycle| {
+            lifecycle.origin.is_some() || (lifecycle.returned.is_some() && !self.returned)
+        })
+    }
+
     /// The revision at which this generation was allocated.
     pub(crate) fn allocated_revision(&self) -> u64 {
         self.lifecycle()

@@ -125,6 +125,11 @@ impl EndedAllocation {
         }
     }
 
+    /// The generation with which the claim began, or with which it last moved.
+    pub(crate) fn origin_generation(&self) -> u64 {
+        (self.lifecycle().and_then(Lifecycle::origin_generation)).unwrap_or(self.generation)
+    }
+
     /// The bytes that this record counts against the history's byte limit. It is a constant plus the size of the
     /// record's strings, and so is the same on every platform.
     pub(crate) fn history_size_bytes(&self) -> u64 {

@@ -92,6 +92,11 @@ impl Lease {
 }
 
 impl Lifecycle {
+    /// The generation of the claim's first allocation, if the claim has since grown, been handed over or been renamed.
+    pub(crate) fn origin_generation(&self) -> Option<u64> {
+        Some(self.origin.as_ref()?.generation)
+    }
+
     /// Whether the claim was confirmed as in use at or before `revision`.
     pub(crate) fn was_confirmed_by_revision(&self, revision: u64) -> bool {
         self.in_use_revision.is_some_and(|since| since <= revision)

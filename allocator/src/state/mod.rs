@@ -68,6 +68,8 @@ mod host_reports;
 mod layout;
 mod managers;
 mod memory;
+mod past_claims;
+mod past_pools;
 mod plans;
 mod pools;
 mod quota;
@@ -86,6 +88,7 @@ mod wall_time;
 
 pub use access::Held;
 pub use facade::State;
+pub use facade::lists::Lists;
 pub use history::effects::{ClaimBlockChange, EventRef};
 pub use history::past_search::SearchedHistory;
 pub use ipam_types::history::Compacted;

@@ -132,7 +132,7 @@ catalogue! {
     AlreadyFormed "already_formed" 409 false "The cluster is already initialized"
         "The request tried to give the cluster an id, but a cluster gets its id only once. The response has the existing id in `clusterId`. Nothing is left to do.";
     Compacted "compacted" 410 false "The revision has been compacted"
-        "The requested revision is older than the history that this node retains. The response's `oldestRevision` is the oldest revision that you can still request. A watch client has missed events, so it must list the objects again before it starts a new watch. A continuous backup needs a new full backup.";
+        "The requested revision is older than the history that this node retains. The response's `oldestRevision` is the oldest revision that you can still request. A watch client has missed events, so it must list the objects again before it starts a new watch. A list whose `pageToken` gets this error must begin again at its first page. A continuous backup needs a new full backup.";
     RevisionMismatch "revision_mismatch" 412 false "The object has changed"
         "The object's revision differs from the one in the request's `If-Revision` header, usually because another client has changed the object. The response's `current` is the object's revision. Read the object again before you repeat your change.";
     GenerationStale "generation_stale" 412 false "The generation does not match"

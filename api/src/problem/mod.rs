@@ -231,6 +231,12 @@ impl Problem {
         Self::new(Code::Compacted, detail).with("oldestRevision", oldest_revision)
     }
 
+    /// The problem for a page token whose listing cannot go on without losing or repeating items.
+    pub fn listing_expired() -> Self {
+        let detail = "This listing cannot continue, because the history no longer reaches its start. List again without pageToken.";
+        Self::new(Code::Compacted, detail)
+    }
+
     /// The problem for a request whose body, or the command built from it, is larger than `limit_bytes`.
     pub fn too_large(limit_bytes: u64) -> Self {
         Self::new(

@@ -1,8 +1,9 @@
 //! Opaque page tokens for paginated lists.
 //!
-//! A token is `1.<list>.<key>`: a version, a fingerprint of the list (operation, tenant, filters) and the last key in hex. A token
-//! of another list is therefore rejected, and a token reveals nothing that its page did not show.
+//! A token is `1.<list>.<cursor>`: a version, a fingerprint of the list (operation, tenant, filters) and the cursor in
+//! hex. A token of another list is therefore rejected. The cursor is the last key, after the counters of its listing.
 
+use ipam_types::listing::Listing;
 use sha2::{Digest, Sha256};
 
 use crate::problem::Problem;
@@ -55,6 +56,35 @@ impl ListIdentity {
             .and_then(|bytes| String::from_utf8(bytes).ok())
             .ok_or_else(invalid_page_token_problem)
     }
+}
+
+/// The text of a cursor: `@`, the listing's counters and the key. No key starts with `@`, so a node can tell a cursor
+/// without a listing, which is just its key.
+pub(crate) fn format_cursor(listing: Option<Listing>, key: String) -> String {
+    let Some(it) = listing else {
+        return key;
+    };
+    format!(
+        "@{} {} {} {} {} {key}",
+        it.revision, it.generation, it.latest_revision, it.order_revision, it.next_ended
+    )
+}
+
+/// Splits the text of a cursor into its listing and its key; `None` if the text is malformed.
+pub(crate) fn parse_cursor(text: &str) -> Option<(Option<Listing>, &str)> {
+    let Some(rest) = text.strip_prefix('@') else {
+        return Some((None, text));
+    };
+    let mut words = rest.splitn(6, ' ');
+    let mut number = || words.next()?.parse().ok();
+    let listing = Listing {
+        revision: number()?,
+        generation: number()?,
+        latest_revision: number()?,
+        order_revision: number()?,
+        next_ended: number()?,
+    };
+    Some((Some(listing), words.next()?))
 }
 
 pub(crate) fn invalid_page_token_problem() -> Problem {

@@ -74,7 +74,7 @@ parameters! {
     PAGE_LIMIT Query "limit" PAGE_LIMIT_RANGE,
         "Maximum number of items on the page; 100 by default.";
     PAGE_TOKEN Query "pageToken" Text,
-        "`nextPageToken` of the previous page. Use the same filters.";
+        "`nextPageToken` of the previous page. Use the same filters. After 410, begin again without it.";
     DRY Query "dryRun" Flag,
         "Return the response that the request would get, but change nothing.";
     IN_USE Query "recovery" Flag,
@@ -130,7 +130,7 @@ parameters! {
     HELD_SINCE Query "since" Text,
         "Only allocations that had not ended before this revision (a number) or time (RFC 3339).";
     FROM_REVISION Query "fromRevision" REVISION_RANGE,
-        "Send the events after this revision; wait if it is in the future. Without this and `Last-Event-ID`, the stream starts with a bookmark, followed by new events.";
+        "Send the events after this revision; wait if it is in the future. Without this and `Last-Event-ID`, the stream starts with a bookmark, followed by new events. To resume after an event, use `Last-Event-ID`: one revision can have several events.";
     LAST_EVENT Header "Last-Event-ID" Text,
         "Continue after this event, on any node. It takes precedence over `fromRevision`.";
     PARENT Query "parent" Text,

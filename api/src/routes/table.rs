@@ -84,7 +84,8 @@ operations! {
         fails AlreadyExists MemoryFull;
     tenant_list Get "/v1/tenants" needs Credential takes [TENANT_FILTERS PAGING READING]
         "Lists the tenants by name."
-        200 [Tenant] "A page of the list.";
+        200 [Tenant] "A page of the list."
+        fails Compacted;
     tenant_show Get "/v1/tenants/{tenant}" needs Read takes [READING]
         "Shows a tenant."
         200 Tenant "The tenant."
@@ -108,10 +109,11 @@ operations! {
     pool_list Get "/v1/tenants/{tenant}/pools" needs Read takes [POOL_FILTERS PAGING READING]
         "Lists a tenant's pools by name."
         200 [Pool] "A page of the list."
-        fails TenantNotFound;
+        fails TenantNotFound Compacted;
     pool_list_all Get "/v1/pools" needs Read takes [POOL_FILTERS PAGING READING]
         "Lists the pools of all tenants, by tenant and name. Each names its tenant."
-        200 [Pool] "A page of the list.";
+        200 [Pool] "A page of the list."
+        fails Compacted;
     pool_show Get "/v1/tenants/{tenant}/pools/{pool}" needs Read takes [READING]
         "Shows a pool."
         200 Pool "The pool."
@@ -187,7 +189,7 @@ operations! {
     class_list Get "/v1/tenants/{tenant}/classes" needs Read takes [TENANT_FILTERS PAGING READING]
         "Lists a tenant's classes by name."
         200 [Class] "A page of the list."
-        fails TenantNotFound;
+        fails TenantNotFound Compacted;
     class_show Get "/v1/tenants/{tenant}/classes/{class}" needs Read takes [READING]
         "Shows a class."
         200 Class "The class."
@@ -212,10 +214,11 @@ operations! {
     claim_list Get "/v1/tenants/{tenant}/claims" needs Read takes [CLAIM_FILTERS PAGING READING]
         "Lists a tenant's claims by name."
         200 [Claim] "A page of the list."
-        fails TenantNotFound;
+        fails TenantNotFound Compacted;
     claim_list_all Get "/v1/claims" needs Read takes [CLAIM_FILTERS PAGING READING]
         "Lists the claims of all tenants, by tenant and name. Each names its tenant."
-        200 [Claim] "A page of the list.";
+        200 [Claim] "A page of the list."
+        fails Compacted;
     claim_show Get "/v1/tenants/{tenant}/claims/{claim}" needs Read takes [READING]
         "Shows a claim."
         200 Claim "The claim."
@@ -271,10 +274,11 @@ operations! {
     allocation_list Get "/v1/tenants/{tenant}/allocations" needs Read takes [ALLOCATION_FILTERS PAGING READING]
         "Lists the allocated blocks of a tenant's pools, by pool and address."
         200 [Allocation] "A page of the list."
-        fails TenantNotFound PoolClosed;
+        fails TenantNotFound PoolClosed Compacted;
     allocation_list_all Get "/v1/allocations" needs Read takes [ALLOCATION_FILTERS PAGING READING]
         "Lists the allocated blocks of all tenants, each once: ordered by the holder's tenant, then as in that tenant's own list."
-        200 [Allocation] "A page of the list.";
+        200 [Allocation] "A page of the list."
+        fails Compacted;
     allocation_show Get "/v1/tenants/{tenant}/allocations/{cidr}" needs Read takes [IN_SPACE READING]
         "Shows the allocation of exactly this block."
         200 Allocation "The allocation."
@@ -305,27 +309,29 @@ operations! {
     object_search Get "/v1/tenants/{tenant}/search" needs Read takes [WORDS PAGING READING]
         "Searches a tenant's pools and claims by text and address. Exact matches come first."
         200 [SearchHit] "A page of the list."
-        fails TenantNotFound;
+        fails TenantNotFound Compacted;
     object_search_all Get "/v1/search" needs Read takes [WORDS PAGING READING]
         "Searches the tenants, pools and claims of the whole cluster."
-        200 [SearchHit] "A page of the list.";
+        200 [SearchHit] "A page of the list."
+        fails Compacted;
 }
 "Events" {
     history_list Get "/v1/tenants/{tenant}/history" needs Read takes [HISTORY_FILTERS PAGING READING]
-        "Lists who held which block, and when: first the ended allocations, in the order in which their blocks were freed, then the current ones."
+        "Lists who held which block, and when: first the ended allocations, in the order in which their blocks were freed, then the current ones. An allocation that ends during the listing may appear among the current ones."
         200 [Holding] "A page of the list."
-        fails TenantNotFound;
+        fails TenantNotFound Compacted;
     history_list_all Get "/v1/history" needs Read takes [HISTORY_FILTERS PAGING READING]
         "Lists the allocation history of all tenants, in the same order. Each item names its tenant."
-        200 [Holding] "A page of the list.";
+        200 [Holding] "A page of the list."
+        fails Compacted;
     claim_changes Get "/v1/tenants/{tenant}/claims/{claim}/changes" needs Read takes [PAGING READING]
         "Lists who changed a claim and when, with the values before and after, newest first. It follows renames, and omits renewals."
         200 [ObjectChange] "A page of the list."
-        fails TenantNotFound ClaimNotFound;
+        fails TenantNotFound ClaimNotFound Compacted;
     pool_changes Get "/v1/tenants/{tenant}/pools/{pool}/changes" needs Read takes [PAGING READING]
         "Lists who changed a pool and when, with the values before and after, newest first. It follows renames."
         200 [ObjectChange] "A page of the list."
-        fails TenantNotFound PoolNotFound;
+        fails TenantNotFound PoolNotFound Compacted;
     event_list Get "/v1/events" needs Read takes [EVENTS READING]
         "Lists the events of all tenants for archiving, each with its allocation and actor. Gaps and restores are reported."
         200 EventPage "A page of events, the oldest first.";
@@ -355,7 +361,8 @@ operations! {
         fails TenantNotFound AlreadyExists TooMany VersionRefused MemoryFull;
     token_list Get "/v1/tokens" needs Administer takes [PAGING READING]
         "Lists the tokens by name, without their secrets."
-        200 [Token] "A page of the list.";
+        200 [Token] "A page of the list."
+        fails Compacted;
     token_revoke Delete "/v1/tokens/{name}" needs Administer takes [DRY_RUN]
         "Revokes a token. Its requests that are still pending are rejected too."
         200 Token "The token was revoked."
@@ -367,14 +374,16 @@ operations! {
         fails TenantNotFound AlreadyExists TooMany VersionRefused MemoryFull;
     binding_list Get "/v1/bindings" needs Administer takes [PAGING READING]
         "Lists the bindings by name."
-        200 [Binding] "A page of the list.";
+        200 [Binding] "A page of the list."
+        fails Compacted;
     binding_delete Delete "/v1/bindings/{name}" needs Administer takes [DRY_RUN]
         "Deletes a binding."
         200 Binding "The binding was deleted."
         fails BindingNotFound;
     change_list Get "/v1/audit" needs Read takes [CHANGE_FILTERS PAGING READING]
         "Lists the audit log: who changed what, oldest first."
-        200 [Change] "A page of the list.";
+        200 [Change] "A page of the list."
+        fails Compacted;
 }
 "Cluster" {
     cluster_show Get "/v1/cluster" needs Read takes [READING]

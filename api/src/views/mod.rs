@@ -88,7 +88,7 @@ pub struct ListOf<I> {
     /// The token for the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
-    /// The revision at which the page was read.
+    /// The revision at which the listing's first page was read. A watch from this revision has every later change.
     pub revision: u64,
 }
 

@@ -5,6 +5,7 @@ mod commands;
 mod exports;
 mod fuzz_corpus;
 mod kube_watch;
+mod listings;
 mod past;
 mod power_loss;
 mod recordings;

@@ -38,6 +38,8 @@ const LAYERS: &[(&str, &[ModuleLayer])] = &[
             ("state::find", &[]),
             ("state::views", &[]),
             ("state::space_moves", &[]),
+            ("state::past_pools", &[]),
+            ("state::past_claims", &[]),
             ("state::managers", &[]),
             ("state::recovery", &[]),
             ("state::memory", &[]),

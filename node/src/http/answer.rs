@@ -69,19 +69,26 @@ pub(super) fn json_response(
     json_response_with_capacity(status, document, 0, stamp)
 }
 
+/// A page of a list, as its response needs it.
+pub(super) struct ListPage<T> {
+    pub(super) items: Vec<T>,
+    pub(super) next_page_token: Option<String>,
+    /// The revision of the listing's first page. A watch from that revision has every change that the listing lacks.
+    pub(super) revision: u64,
+    pub(super) stamp: RevisionHeaders,
+}
+
 /// Builds the response for a page of a list. `shown` converts each item to its API representation.
 pub(super) fn list_response<V, T: Serialize>(
-    items: &[V],
+    page: ListPage<V>,
     shown: impl Fn(&V) -> T,
-    next_page_token: Option<String>,
-    stamp: RevisionHeaders,
 ) -> Response {
     let document = ListOf {
-        items: Shown(items, shown),
-        next_page_token,
-        revision: stamp.revision,
+        items: Shown(&page.items, shown),
+        next_page_token: page.next_page_token,
+        revision: page.revision,
     };
-    json_response_with_capacity(StatusCode::OK, &document, items.len(), stamp)
+    json_response_with_capacity(StatusCode::OK, &document, page.items.len(), page.stamp)
 }
 
 /// Builds a JSON response, with a buffer that is sized for a document of `objects` list items.

@@ -3,13 +3,15 @@
 
 use allocator::State;
 use allocator::answer::Rejection;
+use allocator::listing::PageError;
 use allocator::memory::{PAGE_VIEW_BYTES, ViewBytes};
+use allocator::state::Lists;
 use allocator::view::Page;
 use api::headers::IF_MIN_REVISION;
 use api::problem::{Problem, Viewer};
-use api::requests::query::{self, Reading};
+use api::requests::query::{self, PageKey, Reading};
 
-use super::answer::{HandlerError, RevisionHeaders};
+use super::answer::{HandlerError, ListPage, RevisionHeaders};
 use super::budget::{OBJECT_RESERVATION_BYTES, PAGE_RESERVATION_BYTES};
 use super::call::ApiRequest;
 use super::page_size::{page_limit_to_usize, page_memory_bytes, total_view_bytes};
@@ -22,15 +24,11 @@ pub(crate) const ALLOCATIONS_PER_LOCK: usize = 50;
 /// How many pools are read each time the state's lock is taken. A pool costs more to read than an allocation.
 pub(crate) const POOLS_PER_LOCK: usize = 32;
 
-/// The requested page of a list.
-pub(super) struct PageRequest<K> {
-    /// The key after which the page starts. `None` for the first page.
-    pub(super) after: Option<K>,
-    /// The maximum number of items on the page.
-    pub(super) limit: u64,
-    /// How many items are read each time the state's lock is taken.
-    pub(super) items_per_lock: usize,
-}
+/// A step that has skipped this many rows because of writes during the listing does not end its page. Otherwise a writer
+/// could add such rows faster than the client asks for pages.
+const SKIPPED_ROWS_MIN: usize = 256;
+/// Maximum number of such steps for one page.
+const SKIPPING_STEPS_MAX: usize = 512;
 
 /// Waits until the state is fresh enough, runs `read_fn` on it, and returns the result with the revision headers. The
 /// lock is held only for `read_fn`; serialization happens afterwards.
@@ -89,57 +87,92 @@ pub(crate) async fn read_state_min_revision<T>(
     }
 }
 
-/// Reads a page of a list with `read_fn`, in steps, so that no claim waits for a whole page. Writes between two steps
-/// may or may not be included. The revision headers are from the first step, so a watch from that revision misses
-/// nothing.
+/// Reads the page that `list` asks for with `read_fn`, in steps of `items_per_lock` items, so that no claim waits for a
+/// whole page. The steps continue the listing as pages do.
 ///
 /// The page ends early when it has used its share of the response budget, or when `read_fn` has examined as many rows
 /// as it may.
-pub(super) async fn read_page<T: ViewBytes, K>(
+pub(super) async fn read_page<T: ViewBytes, F, K: PageKey>(
     server: &Server,
     call: &ApiRequest,
-    reading: Reading,
+    list: &query::List<F, K>,
     viewer: Viewer<'_>,
-    page_request: PageRequest<K>,
-    read_fn: impl Fn(&State, Option<&K>, usize) -> Result<Page<T, K>, Rejection>,
-) -> Result<(Page<T, K>, RevisionHeaders), HandlerError> {
-    let limit = page_limit_to_usize(page_request.limit);
-    let step = limit.min(page_request.items_per_lock);
-    let first = |state: &State| read_fn(state, page_request.after.as_ref(), step);
-    let (mut page, stamp) = read_state_min_revision(
-        server,
-        call,
-        reading,
-        None,
-        PAGE_RESERVATION_BYTES,
-        viewer,
-        first,
-    )
-    .await?;
-    let is_whole =
-        |items: &[T], step| items.len() >= step || total_view_bytes(items) >= PAGE_VIEW_BYTES;
-    let mut is_full = is_whole(&page.items, step);
+    items_per_lock: usize,
+    read_fn: impl Fn(&Lists<'_>, Option<&K>, usize) -> Result<Page<T, K>, Rejection>,
+) -> Result<ListPage<T>, HandlerError> {
+    let limit = page_limit_to_usize(list.limit);
+    let read_step = |state: &State, listing, after: Option<&K>, count| {
+        let lists = state.resume_listing(listing)?;
+        let page = read_fn(&lists, after, count).map_err(PageError::Rejected)?;
+        let is_whole =
+            page.items.len() >= count || total_view_bytes(&page.items) >= PAGE_VIEW_BYTES;
+        Ok((page, lists.finish()?, is_whole, lists.skipped_count()))
+    };
+    let first = |state: &State| {
+        let step = read_step(
+            state,
+            list.listing,
+            list.after.as_ref(),
+            limit.min(items_per_lock),
+        );
+        Ok((step, state.has_listings_in_tokens()))
+    };
+    let reached = list.listing.map(|listing| listing.latest_revision);
+    let bytes = PAGE_RESERVATION_BYTES;
+    let ((first, has_listing), stamp) =
+        read_state_min_revision(server, call, list.reading, reached, bytes, viewer, first).await?;
+    let (mut page, mut listing, mut is_whole, mut skipped) =
+        first.map_err(|error| page_failure(error, viewer, stamp))?;
     let (mut bytes, bytes_max) = (
         page_memory_bytes(&page.items),
         call.meter.reserve_page_bytes(),
     );
-    while is_full && page.items.len() < limit && bytes < bytes_max && page.next.is_some() {
-        let step = (limit - page.items.len()).min(page_request.items_per_lock);
+    let mut skipping_steps = 0..SKIPPING_STEPS_MAX;
+    while (page.items.len() < limit && bytes < bytes_max && page.next.is_some())
+        && (is_whole || (skipped >= SKIPPED_ROWS_MIN && skipping_steps.next().is_some()))
+    {
+        let count = (limit - page.items.len()).min(items_per_lock);
         let applied = server.replica().applied();
         // Yield between two steps, because requests for claims share this thread.
         tokio::task::yield_now().await;
         call.authorization.revalidate(applied)?;
-        // An error means that the list's parent, such as its tenant, was deleted meanwhile. End the list.
-        let Ok(more) = applied.read(|state| read_fn(state, page.next.as_ref(), step)) else {
-            page.next = None;
-            break;
-        };
-        is_full = is_whole(&more.items, step);
+        let more;
+        match applied.read(|state| read_step(state, Some(listing), page.next.as_ref(), count)) {
+            Ok(step) => (more, listing, is_whole, skipped) = step,
+            // The list's parent, such as its tenant, was deleted meanwhile. End the list.
+            Err(PageError::Rejected(_)) => {
+                page.next = None;
+                break;
+            }
+            Err(error) => return Err(page_failure(error, viewer, stamp)),
+        }
         bytes += page_memory_bytes(&more.items);
         page.items.extend(more.items);
         page.next = more.next;
     }
-    Ok((page, stamp))
+    let token = |key| list.page_token_in_listing(has_listing.then_some(listing), &key);
+    Ok(ListPage {
+        items: page.items,
+        next_page_token: page.next.map(token),
+        revision: listing.revision,
+        stamp,
+    })
+}
+
+/// The response to a page that cannot be read.
+pub(super) fn page_failure(
+    error: PageError,
+    viewer: Viewer<'_>,
+    stamp: RevisionHeaders,
+) -> HandlerError {
+    let problem = match error {
+        PageError::Rejected(rejection) => {
+            Problem::from_rejection(&rejection, stamp.revision, viewer)
+        }
+        // The read has waited for the token's revision, so a state that lacks it belongs to another history.
+        PageError::NotReached | PageError::Expired => Problem::listing_expired(),
+    };
+    HandlerError::with_revision_headers(problem, stamp)
 }
 
 /// Waits until the local state is as fresh as the request requires.

@@ -245,14 +245,14 @@ impl ChangeCursor {
         let (tenant, limit) = (&self.tenant, usize::MAX);
         if self.resource == ResourceKind::Workers {
             let Page { items, next } =
-                slices::possible_cluster_claims(state, tenant, after, limit)?;
+                slices::possible_cluster_claims(&state.lists(), tenant, after, limit)?;
             let changes =
                 |it: &ClaimBlock| worker_changes::change_of_pool(state, &it.view, revision);
             let items = items.iter().filter_map(changes).collect();
             return Ok(Page { items, next });
         }
         let Page { items, next } = self.resource.list_records_page(
-            state,
+            &state.lists(),
             tenant,
             &self.selection,
             Some(revision),

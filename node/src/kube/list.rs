@@ -1,11 +1,13 @@
 //! Handles the Kubernetes verbs get and list.
 //!
 //! 1. A list is read in short steps, and sent while it is read. So its memory is bounded, even without `limit`.
-//! 2. All pages of a list have the `resourceVersion` of the first, so a watch from there misses nothing. Claims that
+//! 2. All pages of a list have the `resourceVersion` of the first, so a watch from there misses nothing. Objects that
 //!    were created later are left to that watch.
 
 use std::io;
 
+use allocator::State;
+use allocator::listing::{Listing, PageError};
 use allocator::name::Name;
 use allocator::state::ListKey;
 use allocator::view::EventId;
@@ -43,6 +45,11 @@ pub(super) struct ObjectListCursor {
     tenant: Name,
     selection: Selection,
     generation_max: u64,
+    /// The listing that the steps continue. Without one, each step reads the current order, and the caller must learn of
+    /// renames from a watch.
+    listing: Option<Listing>,
+    /// Whether the listing could not be continued. The cursor is then done, although objects are missing.
+    is_expired: bool,
     after: Option<ListKey>,
     is_done: bool,
 }
@@ -52,7 +59,6 @@ struct ListResponseStream {
     server: Server,
     cursor: ObjectListCursor,
     format: Format,
-    origin: ListStartPoint,
     /// How many more objects the page may have.
     items_left: usize,
     has_items: bool,
@@ -88,20 +94,21 @@ pub(super) async fn handle_list(request: &KubeRequest<'_>) -> Result<Response, S
         },
     )
     .await?;
-    let (origin, after) = continued.map_or((now, None), |(origin, after)| (origin, Some(after)));
+    let (origin, order_revision, after) = continued
+        .map_or((now, None, None), |(origin, order, after)| {
+            (origin, order, Some(after))
+        });
+    let listing = Listing {
+        revision: origin.revision,
+        generation: origin.generation,
+        latest_revision: order_revision.unwrap_or(origin.revision),
+        order_revision: order_revision.unwrap_or(now.revision),
+        next_ended: 0,
+    };
     let is_exact = query.text("resourceVersionMatch") == Some("Exact");
     let is_other = is_exact && query.resource_version()? != Some(EventId::end_of(origin.revision));
-    let is_lost = || {
-        server
-            .replica()
-            .applied()
-            .read(|state| state.restore_that_lost(origin.revision).is_some())
-    };
-    if is_other || origin.revision > now.revision || is_lost() {
-        return Err(Status::new(
-            410,
-            "That version of the list is not available. List again, without continue and resourceVersion.",
-        ));
+    if is_other {
+        return Err(list_expired());
     }
     let limit = query
         .number("limit")?
@@ -110,15 +117,18 @@ pub(super) async fn handle_list(request: &KubeRequest<'_>) -> Result<Response, S
         server: server.clone(),
         cursor: ObjectListCursor {
             after,
-            ..ObjectListCursor::new(request, selection, Some(origin))
+            listing: Some(listing),
+            ..ObjectListCursor::new(request, selection, None)
         },
         format: request.format,
-        origin,
         items_left: limit.unwrap_or(usize::MAX),
         has_items: false,
         is_complete: false,
     };
     let first = listing.encode_next_chunk(request.format.list_begin(kind).into_bytes());
+    if listing.cursor.is_expired {
+        return Err(list_expired());
+    }
     if listing.is_complete {
         return Ok(request::raw_json_response(StatusCode::OK, first));
     }
@@ -132,18 +142,27 @@ pub(super) async fn handle_list(request: &KubeRequest<'_>) -> Result<Response, S
             listing.server.event_feed().throttle_history_read().await;
             chunk = listing.encode_next_chunk(Vec::new());
         }
-        // If the credential is no longer valid, yield an error. That breaks the connection, so that the client does not
-        // mistake the list for complete.
-        let is_allowed = auth.is_valid(listing.server.replica().applied());
-        let chunk = is_allowed
-            .then_some(chunk)
-            .ok_or_else(|| io::Error::other("the credential is no longer valid"));
+        // An error breaks the connection, so that the client does not mistake the list for complete.
+        let chunk = if listing.cursor.is_expired {
+            Err(io::Error::other("the list has expired"))
+        } else if auth.is_valid(listing.server.replica().applied()) {
+            Ok(chunk)
+        } else {
+            Err(io::Error::other("the credential is no longer valid"))
+        };
         Some((chunk, (listing, auth)))
     });
     Ok(request::raw_json_response(
         StatusCode::OK,
         Body::from_stream(stream::iter([Ok(first)]).chain(rest)),
     ))
+}
+
+fn list_expired() -> Status {
+    Status::new(
+        410,
+        "That version of the list is not available. List again, without continue and resourceVersion.",
+    )
 }
 
 /// Returns the consistency that a request asks for. As in Kubernetes, only the `resourceVersion` 0 accepts a stale
@@ -228,6 +247,8 @@ impl ObjectListCursor {
             tenant: request.tenant.clone(),
             selection,
             generation_max: origin.map_or(u64::MAX, |origin| origin.generation),
+            listing: None,
+            is_expired: false,
             after: None,
             is_done: false,
         }
@@ -244,16 +265,21 @@ impl ObjectListCursor {
         limit: usize,
     ) -> Vec<(KubeObjectRecord, Value)> {
         let page = applied.read(|state| {
-            self.resource.list_records_page(
-                state,
-                &self.tenant,
+            let lists = state.resume_listing(self.listing)?;
+            let (tenant, after) = (&self.tenant, self.after.as_ref());
+            let page = (self.resource).list_records_page(
+                &lists,
+                tenant,
                 &self.selection,
                 None,
-                self.after.as_ref(),
+                after,
                 limit,
-            )
+            );
+            self.listing = self.listing.and(Some(lists.finish()?));
+            page.map_err(PageError::Rejected)
         });
-        // An error means that the tenant does not exist, and so has no objects.
+        self.is_expired = matches!(page, Err(PageError::Expired | PageError::NotReached));
+        // A rejection means that the tenant does not exist, and so has no objects.
         let (records, next) = page.map_or((Vec::new(), None), |page| (page.items, page.next));
         self.is_done = next.is_none();
         self.after = next;
@@ -286,19 +312,23 @@ impl ListResponseStream {
             // Saturate, because a pool's aliases come in the same step as the pool, and may exceed the limit.
             self.items_left = self.items_left.saturating_sub(1);
         }
-        if self.cursor.is_done || self.items_left == 0 {
-            let ListStartPoint {
+        if let Some(listing) = self.cursor.listing
+            && (self.cursor.is_done || self.items_left == 0)
+        {
+            let Listing {
                 revision,
                 generation,
-            } = self.origin;
-            let next = self
-                .cursor
-                .after
-                .as_ref()
-                .map(|ListKey { name, rank }| match rank {
-                    None => format!("{revision}.{generation}.{name}"),
-                    Some(rank) => format!("{revision}.{generation}.{name}/{rank}"),
-                });
+                order_revision,
+                ..
+            } = listing;
+            let has_order = (self.server.replica().applied()).read(State::has_listings_in_tokens);
+            let next = self.cursor.after.as_ref().map(|ListKey { name, rank }| {
+                let order = has_order
+                    .then_some(order_revision)
+                    .map_or_default(|it| format!("-{it}"));
+                let rank = rank.map_or_default(|rank| format!("/{rank}"));
+                format!("{revision}.{generation}{order}.{name}{rank}")
+            });
             bytes.extend(Format::list_end(revision, next.as_deref()).bytes());
             self.is_complete = true;
         }
@@ -306,19 +336,26 @@ impl ListResponseStream {
     }
 }
 
-/// Parses a continue token, `REVISION.GENERATION.NAME[/RANK]`, into the list's start point and the key after which it
-/// continues.
-fn parse_continue_token(token: &str) -> Result<(ListStartPoint, ListKey), Status> {
+/// Parses a continue token, `REVISION.GENERATION[-ORDER].NAME[/RANK]`, into the list's start point, its order revision
+/// and the key after which it continues.
+fn parse_continue_token(token: &str) -> Result<(ListStartPoint, Option<u64>, ListKey), Status> {
     let parsed = || {
         let mut parts = token.splitn(3, '.');
-        let origin = ListStartPoint {
-            revision: parts.next()?.parse().ok()?,
-            generation: parts.next()?.parse().ok()?,
-        };
+        let revision = parts.next()?.parse().ok()?;
+        let mut counters = parts.next()?.splitn(2, '-');
+        let generation = counters.next()?.parse().ok()?;
+        let order = counters.next().map(str::parse).transpose().ok()?;
         let mut key = parts.next()?.splitn(2, '/');
         let name = Name::new(key.next()?).ok()?;
         let rank = key.next().map(str::parse).transpose().ok()?;
-        Some((origin, ListKey { name, rank }))
+        Some((
+            ListStartPoint {
+                revision,
+                generation,
+            },
+            order,
+            ListKey { name, rank },
+        ))
     };
     parsed().ok_or_else(|| {
         Status::bad_request(

@@ -10,7 +10,7 @@ use allocator::lifecycle::ReclaimPolicy;
 use allocator::memory::ViewBytes;
 use allocator::name::Name;
 use allocator::slice::SliceRecord;
-use allocator::state::{ClaimBlock, ClaimOutline, ListKey, PoolOutline};
+use allocator::state::{ClaimBlock, ClaimOutline, ListKey, Lists, PoolOutline};
 use allocator::view::{AllocationView, ClaimView, Page, Phase, PoolView, Purpose};
 use api::fields::SPEC_ANNOTATION;
 use api::kube::metadata;
@@ -75,14 +75,14 @@ impl ResourceKind {
     /// records that this revision may have changed without naming them in an event.
     pub(super) fn list_records_page(
         self,
-        state: &State,
+        lists: &Lists<'_>,
         tenant: &Name,
         selection: &Selection,
         changed_at: Option<u64>,
         after: Option<&ListKey>,
         limit: usize,
     ) -> Result<Page<KubeObjectRecord, ListKey>, Rejection> {
-        let after_name = after.map(|key| &key.name);
+        let (state, after_name) = (lists.state(), after.map(|key| &key.name));
         let (mut items, next): (Vec<_>, _) = match (
             self,
             selection.namespace.as_deref(),
@@ -117,7 +117,7 @@ impl ResourceKind {
                     is_selected || (with_aliases && pool.has_aliases())
                 };
                 let Page { items, next } =
-                    state.pools_by_last_change(tenant, &is_wanted, after_name, limit.min(step))?;
+                    lists.pools_by_last_change(tenant, &is_wanted, after_name, limit.min(step))?;
                 let aliases: Vec<PoolView> = items
                     .iter()
                     .filter(|_| with_aliases)
@@ -138,7 +138,7 @@ impl ResourceKind {
             }
             (Self::Classes, _, None) => {
                 let all = LabelSelector::default();
-                let page = state.classes(tenant, &all, after_name, limit.min(POOLS_PER_LOCK))?;
+                let page = lists.classes(tenant, &all, after_name, limit.min(POOLS_PER_LOCK))?;
                 let classes = page.items.into_iter().map(Box::new);
                 (classes.map(KubeObjectRecord::Class).collect(), page.next)
             }
@@ -156,7 +156,7 @@ impl ResourceKind {
             }
             (Self::Workers, _, None) => {
                 let Page { items, next } =
-                    slices::possible_cluster_claims(state, tenant, after, limit)?;
+                    slices::possible_cluster_claims(lists, tenant, after, limit)?;
                 let subnets = items
                     .iter()
                     .filter_map(|it| slices::worker_of_claim(state, &it.view));
@@ -164,7 +164,7 @@ impl ResourceKind {
                 return Ok(Page { items, next });
             }
             (Self::Claims | Self::Allocations, ..) => {
-                return self.list_blocks_page(state, tenant, selection, changed_at, after, limit);
+                return self.list_blocks_page(lists, tenant, selection, changed_at, after, limit);
             }
         };
         // Skip records that were edited after `changed_at`, because the later edit has its own event.
@@ -177,7 +177,7 @@ impl ResourceKind {
 
     fn list_blocks_page(
         self,
-        state: &State,
+        lists: &Lists<'_>,
         tenant: &Name,
         selection: &Selection,
         changed_at: Option<u64>,
@@ -200,9 +200,9 @@ impl ResourceKind {
         let prefix = namespace.map_or_else(String::new, |it| metadata::claim_name(it, ""));
         let start = Name::new(&prefix).ok().map(ListKey::from);
         let (after, limit) = (after.or(start.as_ref()), limit.min(ALLOCATIONS_PER_LOCK));
-        let page = state.allocations_by_claim(tenant, &is_wanted, changed_at, after, limit)?;
+        let page = lists.allocations_by_claim(tenant, &is_wanted, changed_at, after, limit)?;
         let records = page.items.into_iter().filter_map(|block| match self {
-            Self::Allocations => is_listed_block(state, &block, selection)
+            Self::Allocations => is_listed_block(lists.state(), &block, selection)
                 .then(|| KubeObjectRecord::Allocation(Box::new(block))),
             _ => (block.view.phase != Phase::Released)
                 .then(|| KubeObjectRecord::Claim(Box::new(block.view))),

@@ -14,7 +14,7 @@ use allocator::filter::AllocationFilter;
 use allocator::name::{Name, Owner};
 use allocator::owners::RELEASE_BLOCKS_MAX;
 use allocator::slice::SliceRecord;
-use allocator::state::{ClaimBlock, ClaimOutline, ListKey};
+use allocator::state::{ClaimBlock, ClaimOutline, ListKey, Lists};
 use allocator::view::{AllocationView, ClaimView, Page, Phase, PoolView, Purpose};
 use api::kube::{slice_config, slice_ipam, worker_slice_config};
 
@@ -127,7 +127,7 @@ pub(super) fn current_record(state: &State, pool: &PoolView) -> SliceRecord {
 
 /// Reads a page of the tenant's active claims that may belong to a slice's cluster, judging by their name and owner.
 pub(super) fn possible_cluster_claims(
-    state: &State,
+    lists: &Lists<'_>,
     tenant: &Name,
     after: Option<&ListKey>,
     limit: usize,
@@ -136,7 +136,7 @@ pub(super) fn possible_cluster_claims(
         |claim: ClaimOutline<'_>| cluster_in_name(claim.name(), claim.owner()).is_some();
     // Use the step size for pools, because the caller reads a view of the pool for each cluster.
     let limit = limit.min(POOLS_PER_LOCK);
-    let mut page = state.allocations_by_claim(tenant, &is_wanted, None, after, limit)?;
+    let mut page = lists.allocations_by_claim(tenant, &is_wanted, None, after, limit)?;
     page.items.retain(|it| it.view.phase != Phase::Released);
     Ok(page)
 }

@@ -19,6 +19,7 @@ mod kube_identity;
 mod kube_managers;
 mod lifecycle;
 mod limits;
+mod listings;
 mod members;
 mod metrics;
 mod middleware;

@@ -284,13 +284,21 @@ pub(super) fn replace_with_next_generation(
     );
     txn.allocation_remove(id);
     let (pool, generation) = (after.pool, txn.issue_generation());
-    let id = txn.allocation_insert(Allocation {
+    let after = Allocation {
         revision,
         generation,
         allocated_at_ms: txn.store().clock().wall_ms(),
         returned: false,
         ..after
-    });
+    };
+    let id = if txn
+        .store()
+        .is_rule_active(VersionedRule::ListingsKeepTheirOrder)
+    {
+        txn.allocation_insert_with_id(id, after)
+    } else {
+        txn.allocation_insert(after)
+    };
     txn.mark_allocations_changed(pool);
     txn.event_push(
         txn.store()

@@ -8,12 +8,14 @@ use crate::state::find::tenant_find_or_reject;
 use crate::state::store::Store;
 use crate::types::{ClassView, LabelSelector, Name, Page, Rejection, len_to_u64};
 
-/// Returns a page of the tenant's classes whose labels match, in order of name.
+/// Returns a page of the tenant's classes whose labels match, in order of name. Omits those that were created after
+/// `revision`.
 /// Implements [`State::classes`](crate::State::classes).
 pub(crate) fn classes_list(
     store: &Store,
     tenant: &Name,
     labels: &LabelSelector,
+    revision: u64,
     after: Option<&Name>,
     limit: usize,
 ) -> Result<Page<ClassView, Name>, Rejection> {
@@ -21,7 +23,10 @@ pub(crate) fn classes_list(
         .index()
         .classes
         .classes_after(tenant_find_or_reject(store, tenant)?, after);
-    let mut ids = ids.filter(|id| labels.matches_labels(&store.tables().class(*id).spec.labels));
+    let mut ids = ids.filter(|id| {
+        let class = store.tables().class(*id);
+        class.created_revision <= revision && labels.matches_labels(&class.spec.labels)
+    });
     let items = ids.by_ref().take(limit.max(1));
     let items: Vec<ClassView> = items.map(|id| class_view(store, id)).collect();
     let last = items.last().map(|class| class.spec.name.clone());

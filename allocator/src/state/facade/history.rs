@@ -3,25 +3,22 @@
 use alloc::vec::Vec;
 
 use crate::state::find::pools_by_name_or_alias;
-use crate::state::history::allocations::{history_before, history_list};
 use crate::state::history::change_log::{ChangeLog, claim_changes, pool_changes};
-use crate::state::history::changes::{changes_list, last_changes};
-use crate::state::history::effects::{
-    EventRef, events_after, pool_last_changed_at, pools_by_last_change,
-};
+use crate::state::history::changes::last_changes;
+use crate::state::history::effects::{EventRef, events_after, pool_last_changed_at};
 use crate::state::history::events::events_list;
 use crate::state::history::feed::feed_page;
+use crate::state::history::list::history_before;
 use crate::state::history::lookup::{former_spaces, lookup_at};
 use crate::state::history::past_search::{SearchedHistory, found_in_history, searched_history};
 use crate::state::history::released::claim_to_restore;
 use crate::state::history::retention::{events_end, events_reach, history_reach};
 use crate::state::history::watch::{tenant_is_known, watch_page};
-use crate::state::reads::outline::PoolOutline;
 use crate::state::reads::search::{Found, SearchCursor, Seen};
 use crate::types::{
     ChangeFilter, ChangeLogKey, ChangeView, ClaimView, Compacted, EventFilter, EventId, EventView,
     FeedEvent, HistoryFilter, HistoryKey, HoldingView, Moment, Name, Page, PastError, PastView,
-    PoolView, Prefix, Reach, Rejection, WatchPage,
+    Prefix, Reach, Rejection, WatchPage,
 };
 
 use super::State;
@@ -35,7 +32,7 @@ impl State {
         after: Option<&HistoryKey>,
         limit: usize,
     ) -> Page<HoldingView, HistoryKey> {
-        history_list(&self.store, filter, after, limit)
+        self.lists().history(filter, after, limit)
     }
 
     /// The key from which [`State::history`] skips all allocations that were removed before a revision. `None` means
@@ -79,7 +76,7 @@ impl State {
         after: Option<&EventId>,
         limit: usize,
     ) -> Page<ChangeView, EventId> {
-        changes_list(&self.store, filter, after, limit)
+        self.lists().changes(filter, after, limit)
     }
 
     /// The newest `count` changes, oldest first.
@@ -101,20 +98,6 @@ impl State {
     /// Whether the last change to a pool or its allocations was at `revision`.
     pub fn pool_last_changed_at(&self, tenant: &Name, pool: &Name, revision: u64) -> bool {
         pool_last_changed_at(&self.store, tenant, pool, revision)
-    }
-
-    /// Lists a tenant's pools that `is_wanted` accepts, by name.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`].
-    pub fn pools_by_last_change(
-        &self,
-        tenant: &Name,
-        is_wanted: &dyn Fn(PoolOutline<'_>) -> bool,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Result<Page<PoolView, Name>, Rejection> {
-        pools_by_last_change(&self.store, tenant, is_wanted, after, limit)
     }
 
     /// Whether the tenant has a pool or an alias named `name`.

@@ -4,6 +4,7 @@
 
 mod access;
 mod history;
+pub(super) mod lists;
 mod reads;
 mod recovery;
 mod status;

@@ -10,21 +10,15 @@ use crate::state::bulk::slice::slice_record;
 use crate::state::claims::expiry::{coming_free, next_due_ms};
 use crate::state::claims::pool_selection::pools_selected;
 use crate::state::class_rules::lookup::class_find_or_reject;
-use crate::state::classes::reads::{class_view, classes_list};
+use crate::state::classes::reads::class_view;
 use crate::state::find::tenant_find_or_reject;
 use crate::state::reads::cells::pool_cells;
 use crate::state::reads::free_space::{free_blocks, free_count, pool_family};
-use crate::state::reads::list::{
-    claim_get, claims_list, pool_get, pools_list, tenant_get, tenants_among, tenants_list,
-};
-use crate::state::reads::list_allocations::{allocation_get, allocations_list};
-use crate::state::reads::list_by_claim::{ListKey, allocations_by_claim, released_claim};
-use crate::state::reads::list_everywhere::{
-    allocations_everywhere, claims_everywhere, pools_everywhere,
-};
+use crate::state::reads::list::{claim_get, pool_get, tenant_get, tenants_among, tenants_list};
+use crate::state::reads::list_allocations::allocation_get;
+use crate::state::reads::list_by_claim::released_claim;
 use crate::state::reads::lookup::address_lookup;
 use crate::state::reads::map::pool_map;
-use crate::state::reads::outline::ClaimOutline;
 use crate::state::reads::pool_loads::{PoolLoad, pool_loads};
 use crate::state::reads::search::{
     Found, SearchCursor, Searched, Seen, found_objects, searched_snapshot,
@@ -32,10 +26,10 @@ use crate::state::reads::search::{
 use crate::state::reads::search_scope::{narrow_search, search_size};
 use crate::state::reads::tree::pool_tree;
 use crate::types::{
-    Address, AllocationFilter, AllocationKey, AllocationView, ClaimBlock, ClaimFilter, ClaimView,
-    ClassView, ComingFree, Count, Family, LabelSelector, LookupView, MapView, Name, Operation,
-    Page, PoolFilter, PoolSelector, PoolView, Prefix, Rejection, SliceRecord, TenantFilter,
-    TenantKey, TenantView, TreeNode,
+    Address, AllocationFilter, AllocationKey, AllocationView, ClaimFilter, ClaimView, ClassView,
+    ComingFree, Count, Family, LabelSelector, LookupView, MapView, Name, Operation, Page,
+    PoolFilter, PoolSelector, PoolView, Prefix, Rejection, SliceRecord, TenantFilter, TenantKey,
+    TenantView, TreeNode,
 };
 
 use super::State;
@@ -103,7 +97,7 @@ impl State {
         after: Option<&Name>,
         limit: usize,
     ) -> Result<Page<ClassView, Name>, Rejection> {
-        classes_list(&self.store, tenant, labels, after, limit)
+        self.lists().classes(tenant, labels, after, limit)
     }
 
     /// Divides `within` into at most 256 cells of prefix length `length`. By default, `within` is
@@ -207,7 +201,7 @@ impl State {
         after: Option<&Name>,
         limit: usize,
     ) -> Result<Page<PoolView, Name>, Rejection> {
-        pools_list(&self.store, tenant, filter, after, limit)
+        self.lists().pools(tenant, filter, after, limit)
     }
 
     /// Returns the view of one active claim.
@@ -230,7 +224,7 @@ impl State {
         after: Option<&Name>,
         limit: usize,
     ) -> Result<Page<ClaimView, Name>, Rejection> {
-        claims_list(&self.store, tenant, filter, after, limit)
+        self.lists().claims(tenant, filter, after, limit)
     }
 
     /// Lists the allocations in a tenant's pools by pool name and address, then its allocations in other tenants' pools
@@ -245,7 +239,7 @@ impl State {
         after: Option<&AllocationKey>,
         limit: usize,
     ) -> Result<Page<AllocationView, AllocationKey>, Rejection> {
-        allocations_list(&self.store, tenant, filter, after, limit)
+        self.lists().allocations(tenant, filter, after, limit)
     }
 
     /// Returns the allocation of exactly the block `cidr`. If there are several, as for a claim of a whole child pool,
@@ -267,23 +261,6 @@ impl State {
         released_claim(&self.store, tenant, claim)
     }
 
-    /// Lists the blocks of the claims that `is_wanted` accepts, by name. A name's active block comes first, and
-    /// then its released blocks, the latest first. With `replanned_at`, lists only the blocks that a change of the plan
-    /// at that revision may have put into another pool, and that have had no event since.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`].
-    pub fn allocations_by_claim(
-        &self,
-        tenant: &Name,
-        is_wanted: &dyn Fn(ClaimOutline<'_>) -> bool,
-        replanned_at: Option<u64>,
-        after: Option<&ListKey>,
-        limit: usize,
-    ) -> Result<Page<ClaimBlock, ListKey>, Rejection> {
-        allocations_by_claim(&self.store, tenant, is_wanted, replanned_at, after, limit)
-    }
-
     /// Lists the pools of all tenants that match a filter, in order of tenant name and pool name.
     pub fn pools_everywhere(
         &self,
@@ -291,7 +268,7 @@ impl State {
         after: Option<&TenantKey<Name>>,
         limit: usize,
     ) -> Page<PoolView, TenantKey<Name>> {
-        pools_everywhere(&self.store, filter, after, limit)
+        self.lists().pools_everywhere(filter, after, limit)
     }
 
     /// Lists the usage figures of all tenants' pools, for the metrics, in order of tenant name and pool name.
@@ -310,7 +287,7 @@ impl State {
         after: Option<&TenantKey<Name>>,
         limit: usize,
     ) -> Page<ClaimView, TenantKey<Name>> {
-        claims_everywhere(&self.store, filter, after, limit)
+        self.lists().claims_everywhere(filter, after, limit)
     }
 
     /// Lists the allocations of all tenants, by the name of the holder's tenant and then as in that tenant's own list.
@@ -321,7 +298,7 @@ impl State {
         after: Option<&TenantKey<AllocationKey>>,
         limit: usize,
     ) -> Page<AllocationView, TenantKey<AllocationKey>> {
-        allocations_everywhere(&self.store, filter, after, limit)
+        self.lists().allocations_everywhere(filter, after, limit)
     }
 
     /// Looks up an address or block: the pools that contain it, root first, and its allocation in the innermost pool. A

@@ -13,6 +13,8 @@ use crate::record::{Event, TenantId};
 use crate::state::find::{
     LIST_ROWS_EXAMINED_MAX, claim_find, pools_by_name_or_alias, tenant_find_or_reject,
 };
+use crate::state::past_claims::events_of_revision;
+use crate::state::past_pools::{PoolAt, pool_at, pool_named_at, values_known_from};
 use crate::state::reads::page::ListPageBuilder;
 use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
@@ -24,10 +26,9 @@ use crate::types::{
 };
 
 use super::changes::{audit_change_view, succession_of_event};
-use super::edits::{claim_edit_events, events_of_revision, last_unrecorded_edit_ms, pool_events};
+use super::edits::{claim_edit_events, last_unrecorded_edit_ms, pool_events};
 use super::feed::known_revision_before;
 use super::past_allocations::{AllocationRecord, allocation_at, event_record, past_claim_view};
-use super::past_pools::{PoolAt, pool_at, pool_named_at, values_known_from};
 
 pub(crate) type ChangeLog = Result<Page<ObjectChange, ChangeLogKey>, Rejection>;
 

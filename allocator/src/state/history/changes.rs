@@ -4,20 +4,21 @@ use alloc::vec::Vec;
 
 use crate::record::Event;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
+use crate::state::past_claims::events_of_revision;
 use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
 use crate::state::store::Store;
 use crate::state::views::requester_of_event;
 use crate::types::{ChangeFilter, ChangeView, EventId, EventKind, Name, Page, Succession};
 
-use super::edits::events_of_revision;
 use super::events::{EventAllocation, event_allocation_record};
 use super::past_allocations::{event_record, succession_of_record};
 
-/// Lists the audit entries that match a filter, oldest first.
+/// Lists the audit entries that match a filter, oldest first, up to `revision`.
 /// Implements [`State::changes`](crate::State::changes).
 pub(crate) fn changes_list(
     store: &Store,
     filter: &ChangeFilter,
+    revision: u64,
     after: Option<&EventId>,
     limit: usize,
 ) -> Page<ChangeView, EventId> {
@@ -29,7 +30,7 @@ pub(crate) fn changes_list(
     let mut builder = ListPageBuilder::new(limit.min(LIST_ROWS_EXAMINED_MAX));
     let mut more = false;
     for number in first..ring.next_sequence_number() {
-        let Some(event) = ring.get(number) else {
+        let Some(event) = ring.get(number).filter(|event| event.revision <= revision) else {
             break;
         };
         if builder.is_full() {

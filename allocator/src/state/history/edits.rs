@@ -5,14 +5,13 @@ use core::ops::Range;
 
 use crate::clock::Instant;
 use crate::record::{Event, Extras, Pool, Replaced};
+use crate::state::past_pools::{pool_named_at, replaced_after, values_known_from};
 use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
 use crate::types::{
     EARLIER_VALUES_MAX, EarlierValues, EventKind, HoldingView, Labels, Name, PAGE_VIEW_BYTES,
     Purpose, ViewBytes,
 };
-
-use super::past_pools::{pool_named_at, replaced_after, values_known_from};
 
 /// Maximum number of edits that are examined to find the earlier labels and descriptions of one history item.
 const EDITS_EXAMINED_MAX: usize = 128;
@@ -26,14 +25,6 @@ fn event_numbers(store: &Store, revisions: Range<u64>) -> Range<u64> {
             .partition_point(|event| event.revision < revision)
     };
     first(revisions.start)..first(revisions.end.max(revisions.start))
-}
-
-pub(super) fn events_of_revision(
-    store: &Store,
-    revision: u64,
-) -> impl DoubleEndedIterator<Item = &Event> {
-    let numbers = event_numbers(store, revision..revision.saturating_add(1));
-    numbers.filter_map(|number| store.tables().events.get(number))
 }
 
 /// Returns the time of the last event at or before `revision`. If no such event is retained, returns the time of the

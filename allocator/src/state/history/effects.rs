@@ -6,10 +6,11 @@ use crate::record::{EndedAllocation, Event, Pool};
 use crate::state::find::{
     claim_find, last_pool_change, pool_find_or_reject, tenant_find_or_reject,
 };
-use crate::state::reads::list::pools_after;
 use crate::state::reads::list_by_claim::released_blocks_after;
+use crate::state::reads::listing::ListStep;
 use crate::state::reads::outline::PoolOutline;
 use crate::state::reads::page::ListPageBuilder;
+use crate::state::reads::pool_order::PoolOrder;
 use crate::state::store::Store;
 use crate::state::views::claims::{claim_view, ended_allocation_claim_view};
 use crate::state::views::interned_name;
@@ -80,22 +81,26 @@ pub(crate) fn pool_last_changed_at(
 }
 
 /// Lists a tenant's pools that `is_wanted` accepts, by name.
-/// Implements [`State::pools_by_last_change`](crate::State::pools_by_last_change).
+/// Implements [`Lists::pools_by_last_change`](crate::state::Lists::pools_by_last_change).
 pub(crate) fn pools_by_last_change(
-    store: &Store,
+    step: &ListStep<'_>,
     tenant: &Name,
     is_wanted: &dyn Fn(PoolOutline<'_>) -> bool,
     after: Option<&Name>,
     limit: usize,
 ) -> Result<Page<PoolView, Name>, Rejection> {
     let mut builder = ListPageBuilder::new(limit);
-    for id in pools_after(store, tenant_find_or_reject(store, tenant)?, after) {
+    let (store, tenant) = (step.store, tenant_find_or_reject(step.store, tenant)?);
+    let order = PoolOrder::new(step, tenant, after);
+    for (name, pool) in order.pools_after(tenant, None, after) {
         if builder.is_full() {
             return Ok(builder.into_page(true));
         }
-        let pool = store.pool(id);
-        let item = is_wanted(PoolOutline { store, id, pool }).then(|| pool_view(store, id));
-        builder.add_examined_row(pool.spec.name.clone(), item);
+        let wanted = order.current_id(pool).filter(|&id| {
+            let pool = store.pool(id);
+            is_wanted(PoolOutline { store, id, pool })
+        });
+        builder.add_examined_row(name.clone(), wanted.map(|id| pool_view(store, id)));
     }
     Ok(builder.into_page(false))
 }

@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 
 use crate::record::{Closure, Event, Extras};
 use crate::state::find::pool_find_or_reject;
+use crate::state::past_pools::{pool_named_at, values_known_from};
 use crate::state::reads::page::ListPageBuilder;
 use crate::state::space_moves::space_moves_in_revisions;
 use crate::state::store::Store;
@@ -16,7 +17,6 @@ use crate::types::{
 use super::allocations::holding_view;
 use super::changes::audit_change_view;
 use super::past_allocations::{allocation_at, event_record};
-use super::past_pools::{pool_named_at, values_known_from};
 
 /// Lists the retained events of all tenants after a position.
 /// Implements [`State::feed`](crate::State::feed).

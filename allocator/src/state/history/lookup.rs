@@ -10,6 +10,7 @@ use crate::state::find::{
     LIST_ROWS_EXAMINED_MAX, containment_chain, containment_chains, cross_tenant_allocations_in,
     tenant_and_pool_name, tenant_find_or_reject,
 };
+use crate::state::past_pools::{PoolAt, blocks_around, replaced_after, root_at, values_known_from};
 use crate::state::recovery::{is_confirmed_since_restore, lost_history_error};
 use crate::state::space_moves::{
     space_before_moves, space_moves_in_revisions, spaces_block_moved_through,
@@ -26,7 +27,6 @@ use super::edits::last_unrecorded_edit_ms;
 use super::past_allocations::{
     AllocationRecord, PastAllocation, allocation_at, past_allocation_view, past_claim_view,
 };
-use super::past_pools::{PoolAt, blocks_around, replaced_after, root_at, values_known_from};
 use super::watch::tenant_is_known;
 
 /// The arguments of a lookup at a past revision.

@@ -11,6 +11,10 @@ use crate::record::{
 };
 use crate::state::find::{is_old_block_of_moved_claim, tenant_name};
 use crate::state::layout::{holder_subnet_and_gateway, pool_reserved_blocks};
+use crate::state::past_pools::{
+    PoolAt, pool_and_ancestors_at, pool_at, pool_named_at, pool_of_claim_at, replaced_after,
+    values_known_from,
+};
 use crate::state::space_moves::space_before_moves;
 use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
@@ -21,10 +25,6 @@ use crate::types::{
 };
 
 use super::edits::{claim_edit_events, instant_of_revision};
-use super::past_pools::{
-    PoolAt, pool_and_ancestors_at, pool_at, pool_named_at, pool_of_claim_at, replaced_after,
-    values_known_from,
-};
 
 /// The latest record of an allocation.
 #[derive(Clone, Copy)]

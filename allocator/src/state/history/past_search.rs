@@ -8,6 +8,7 @@ use crate::cow_pages::CowPages;
 use crate::record::{EndedAllocation, EndedHolder, Replaced, low_32_bits};
 use crate::snapshot::size;
 use crate::state::find::tenant_name;
+use crate::state::past_claims::events_of_revision;
 use crate::state::reads::search::{Found, SearchCursor, Searched, Seen};
 use crate::state::store::Store;
 use crate::state::views::pools::pool_view_without_usage;
@@ -15,13 +16,13 @@ use crate::types::{ChangeView, Name};
 
 use super::change_log::claim_of_event_at;
 use super::changes::audit_change_view;
-use super::edits::{events_of_revision, pool_events};
+use super::edits::pool_events;
 use super::past_allocations::{AllocationRecord, allocation_at, past_claim_view};
 
 /// The values of [`SearchCursor::table`] for the three stages of a search in the history: blocks in a grace period,
 /// ended allocations and replaced records. They follow the values for current objects.
-const STAGE_KEPT: u8 = SearchCursor::FIRST_PAST.table;
-const STAGE_ENDED: u8 = STAGE_KEPT + 1;
+pub(super) const STAGE_KEPT: u8 = SearchCursor::FIRST_PAST.table;
+pub(super) const STAGE_ENDED: u8 = STAGE_KEPT + 1;
 const STAGE_REPLACED: u8 = STAGE_KEPT + 2;
 
 /// A copy-on-write snapshot of the history records, with their sequence numbers.
@@ -56,7 +57,8 @@ impl SearchedHistory {
             let allocation = current.allocations.get(slot.into())?;
             let claim = allocation.grace_period().and(allocation.claim())?;
             let seen = Seen::of_claim(&claim.name, claim.extras.as_deref(), allocation.block);
-            Some((STAGE_KEPT, slot, current.tenant_serial(claim.tenant)?, seen))
+            let tenant_serial = current.tenant_serial(claim.tenant)?;
+            Some((STAGE_KEPT, slot, tenant_serial, allocation.revision, seen))
         });
         let ended = |number| {
             let ended = self
@@ -65,7 +67,13 @@ impl SearchedHistory {
                 .get(number)
                 .filter(|record| matches!(record.holder, EndedHolder::Claim { .. }))?;
             let seen = Seen::of_claim(ended.holder_name(), ended.optional_fields(), ended.block);
-            Some((STAGE_ENDED, !low_32_bits(number), ended.tenant_serial, seen))
+            Some((
+                STAGE_ENDED,
+                !low_32_bits(number),
+                ended.tenant_serial,
+                ended.gone,
+                seen,
+            ))
         };
         let replaced = |number| {
             let replaced = self.replaced.0.get(number)?;
@@ -81,6 +89,7 @@ impl SearchedHistory {
                 STAGE_REPLACED,
                 !low_32_bits(number),
                 replaced.tenant_serial,
+                replaced.revision,
                 seen,
             ))
         };
@@ -97,12 +106,13 @@ impl SearchedHistory {
         });
         let wanted = current.tenant.and_then(|id| current.tenant_serial(id));
         kept.chain(newest_first).map(move |found| {
-            let (table, index, tenant_serial, seen) =
+            let (table, index, tenant_serial, placed_revision, seen) =
                 found.filter(|row| wanted.is_none_or(|serial| serial == row.2))?;
             Some((
                 SearchCursor { table, index },
                 Seen {
                     tenant_serial,
+                    placed_revision,
                     ..seen
                 },
             ))
@@ -126,6 +136,11 @@ pub(crate) fn searched_history(store: &Store) -> SearchedHistory {
     }
 }
 
+/// The sequence number of the record at a cursor, in a table of the history whose next number is `end`.
+pub(super) fn sequence_number_at(place: SearchCursor, end: u64) -> u64 {
+    end.saturating_sub(low_32_bits(end).wrapping_sub(!place.index).into())
+}
+
 /// Returns the past claim or pool at a cursor, with the change that ended its values.
 /// Implements [`State::found_in_history`](crate::State::found_in_history).
 pub(crate) fn found_in_history(
@@ -135,8 +150,7 @@ pub(crate) fn found_in_history(
     matches: impl FnOnce(&Seen<'_>) -> bool,
 ) -> Option<(Found, Option<ChangeView>)> {
     let tables = store.tables();
-    let number_before =
-        |end: u64| end.saturating_sub(low_32_bits(end).wrapping_sub(!place.index).into());
+    let number_before = |end| sequence_number_at(place, end);
     let event_of = |generation, revision| {
         events_of_revision(store, revision).rfind(|event| event.generation == generation)
     };

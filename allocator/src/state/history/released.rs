@@ -11,6 +11,7 @@ use crate::state::find::{
     allocation_covering, claim_find, containment_chains, pools_by_name_or_alias,
     resolve_pools_for_block, tenant_find_or_reject,
 };
+use crate::state::past_pools::{pool_at, pool_named_at, pool_of_claim_at, values_known_from};
 use crate::state::pools::gateway_holders::is_current_gateway;
 use crate::state::space_moves::spaces_block_moved_through;
 use crate::state::store::Store;
@@ -23,7 +24,6 @@ use crate::types::{
 
 use super::change_log::records_of_claim;
 use super::past_allocations::{AllocationRecord, succession_of_record};
-use super::past_pools::{pool_at, pool_named_at, pool_of_claim_at, values_known_from};
 
 /// Returns the last state of a released claim, whose `spec` is the request that restores the claim.
 /// Implements [`State::claim_to_restore`](crate::State::claim_to_restore).

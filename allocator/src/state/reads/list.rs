@@ -24,8 +24,11 @@ use crate::types::{
 use super::candidates::{
     Candidates, IndexedFilter, candidate_pools, selected_block, selected_owners,
 };
+use super::claim_order::ClaimOrder;
 use super::list_by_claim::released_blocks_after;
+use super::listing::ListStep;
 use super::page::{ListPageBuilder, ListTenantScope, passes_optional_filter};
+use super::pool_order::PoolOrder;
 
 /// Returns the view of one tenant.
 /// Implements [`State::tenant`](crate::State::tenant).
@@ -104,16 +107,16 @@ pub(crate) fn pool_get(store: &Store, tenant: &Name, pool: &Name) -> Result<Pool
 /// Lists a tenant's pools that match a filter, by name.
 /// Implements [`State::pools`](crate::State::pools).
 pub(crate) fn pools_list(
-    store: &Store,
+    step: &ListStep<'_>,
     tenant: &Name,
     filter: &PoolFilter,
     after: Option<&Name>,
     limit: usize,
 ) -> Result<Page<PoolView, Name>, Rejection> {
-    let tenant = tenant_find_or_reject(store, tenant)?;
+    let tenant = tenant_find_or_reject(step.store, tenant)?;
     let mut builder = ListPageBuilder::new(limit);
     let flow = list_tenant_pools(
-        store,
+        step,
         tenant,
         ListTenantScope::Tenant,
         filter,
@@ -125,44 +128,35 @@ pub(crate) fn pools_list(
 
 /// Adds a tenant's matching pools whose names sort after `after` to the page, until the page is full.
 pub(super) fn list_tenant_pools(
-    store: &Store,
+    step: &ListStep<'_>,
     tenant: TenantId,
     visibility: ListTenantScope,
     filter: &PoolFilter,
     after: Option<&Name>,
     builder: &mut ListPageBuilder<PoolView, Name>,
 ) -> ControlFlow<()> {
-    let name_of = |id| store.pool(id).spec.name.clone();
+    let (store, order) = (step.store, PoolOrder::new(step, tenant, after));
     let candidates = |steps_max| {
         let ids = candidate_pools(store, tenant, visibility, filter, steps_max)?;
-        Some(ids.into_iter().map(|id| (name_of(id), id)).collect())
+        let listed = ids
+            .into_iter()
+            .filter(|id| !step.skips_pool(store.pool(*id)));
+        let keyed = listed.filter_map(|id| Some((order.name_of(id)?.clone(), id)));
+        Some(keyed.collect())
     };
     let item_of = |id| {
         pool_matches_filter(store, id, store.pool(id), visibility, filter)
             .then(|| pool_view(store, id))
     };
     builder.fill(after, candidates, item_of, |builder| {
-        for id in pools_after(store, tenant, after) {
+        for (name, pool) in order.pools_after(tenant, None, after) {
             if builder.is_full() {
                 return ControlFlow::Break(());
             }
-            builder.add_examined_row(name_of(id), item_of(id));
+            builder.add_examined_row(name.clone(), order.current_id(pool).and_then(item_of));
         }
         ControlFlow::Continue(())
     })
-}
-
-pub(crate) fn pools_after(
-    store: &Store,
-    tenant: TenantId,
-    after: Option<&Name>,
-) -> impl Iterator<Item = PoolId> {
-    let key = IndexKey::from_text(u64::from(tenant), after.map_or("", Name::as_str));
-    let ids = store
-        .index()
-        .pool_names
-        .iter_after(key, store.tables().pool_keys());
-    ids.take_while(move |id| store.pool(*id).tenant == tenant)
 }
 
 fn pool_matches_filter(
@@ -223,16 +217,16 @@ pub(crate) fn claim_get(
 /// Lists a tenant's claims that match a filter.
 /// Implements [`State::claims`](crate::State::claims).
 pub(crate) fn claims_list(
-    store: &Store,
+    step: &ListStep<'_>,
     tenant: &Name,
     filter: &ClaimFilter,
     after: Option<&Name>,
     limit: usize,
 ) -> Result<Page<ClaimView, Name>, Rejection> {
-    let tenant = tenant_find_or_reject(store, tenant)?;
+    let tenant = tenant_find_or_reject(step.store, tenant)?;
     let mut builder = ListPageBuilder::new(limit);
     let flow = list_tenant_claims(
-        store,
+        step,
         tenant,
         ListTenantScope::Tenant,
         filter,
@@ -244,7 +238,7 @@ pub(crate) fn claims_list(
 
 /// Adds a tenant's matching claims whose names sort after `after` to the page, until the page is full.
 pub(super) fn list_tenant_claims(
-    store: &Store,
+    step: &ListStep<'_>,
     tenant: TenantId,
     visibility: ListTenantScope,
     filter: &ClaimFilter,
@@ -252,55 +246,46 @@ pub(super) fn list_tenant_claims(
     builder: &mut ListPageBuilder<ClaimView, Name>,
 ) -> ControlFlow<()> {
     if filter.phase == Some(Phase::Released) {
-        return list_tenant_released_claims(store, tenant, visibility, filter, after, builder);
+        return list_tenant_released_claims(step, tenant, visibility, filter, after, builder);
     }
+    let (store, order) = (step.store, ClaimOrder::new(step, tenant, after));
+    let is_listed = |id: &AllocationId| {
+        let allocation = store.allocation(*id);
+        allocation.phase != Phase::Released
+            && allocation
+                .claim()
+                .is_some_and(|claim| claim.tenant == tenant)
+            && !step.skips_claim(allocation)
+    };
     let candidates = |steps_max| {
         let ids = indexed_claim_filter(filter).allocations(store, tenant, visibility, steps_max)?;
-        let active = ids.into_iter().filter_map(|id| {
-            let allocation = store.allocation(id);
-            let claim = allocation.claim().filter(|claim| claim.tenant == tenant)?;
-            (allocation.phase != Phase::Released).then(|| (claim.name.clone(), id))
-        });
-        Some(active.collect())
+        let active = ids.into_iter().filter(is_listed);
+        let keyed = active.filter_map(|id| Some((order.name_of(id)?.clone(), id)));
+        Some(keyed.collect())
     };
     let item_of = |id| claim_list_item(store, tenant, visibility, filter, id);
     builder.fill(after, candidates, item_of, |builder| {
-        for (name, id) in active_claims_after(store, tenant, after) {
+        for (name, id) in order.claims_after(after) {
             if builder.is_full() {
                 return ControlFlow::Break(());
             }
-            builder.add_examined_row(name.clone(), item_of(id));
+            builder.add_examined_row(name.clone(), id.filter(is_listed).and_then(item_of));
         }
         ControlFlow::Continue(())
-    })
-}
-
-/// A tenant's active claims after a name, in order, each with its name.
-pub(super) fn active_claims_after<'s>(
-    store: &'s Store,
-    tenant: TenantId,
-    after: Option<&Name>,
-) -> impl Iterator<Item = (&'s Name, AllocationId)> + use<'s> {
-    let key = IndexKey::from_text(u64::from(tenant), after.map_or("", Name::as_str));
-    let names = &store.index().claim_names;
-    let ids = names.iter_after(key, store.tables().claim_keys());
-    ids.map_while(move |id| {
-        let claim = store.allocation(id).claim();
-        let claim = claim.expect("the claim index refers to claims");
-        (claim.tenant == tenant).then_some((&claim.name, id))
     })
 }
 
 /// Adds a tenant's released claims that still keep their blocks, until the page is full. Several released claims may
 /// have the same name, so the continuation key is the generation.
 fn list_tenant_released_claims(
-    store: &Store,
+    step: &ListStep<'_>,
     tenant: TenantId,
     visibility: ListTenantScope,
     filter: &ClaimFilter,
     after: Option<&Name>,
     builder: &mut ListPageBuilder<ClaimView, Name>,
 ) -> ControlFlow<()> {
+    let (store, last) = (step.store, step.listing().generation);
     // The leading zeros make the keys sort as the generations do.
     let key_of =
         |generation: u64| Name::new(&format!("{generation:020}")).expect("a number is a name");
@@ -314,14 +299,16 @@ fn list_tenant_released_claims(
         })?;
         let released = ids.into_iter().filter_map(|id| {
             let allocation = store.allocation(id);
-            (allocation.phase == Phase::Released).then(|| (key_of(allocation.generation), id))
+            (allocation.phase == Phase::Released && allocation.generation <= last)
+                .then(|| (key_of(allocation.generation), id))
         });
         Some(released.collect())
     };
     let item_of = |id| claim_list_item(store, tenant, visibility, filter, id);
     builder.fill(Some(&key_of(after)), candidates, item_of, |builder| {
         let generations = &store.index().lifecycle.generations;
-        for (generation, id) in generations.range(after.saturating_add(1)..) {
+        let rest = generations.range(after.saturating_add(1)..);
+        for (generation, id) in rest.take_while(|(generation, _)| **generation <= last) {
             if builder.is_full() {
                 return ControlFlow::Break(());
             }

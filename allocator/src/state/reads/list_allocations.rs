@@ -1,33 +1,34 @@
 //! Lists a tenant's allocations: those in its own pools, then those that it has in other tenants' shared pools.
 
-use alloc::boxed::Box;
 use core::ops::ControlFlow;
 
-use crate::record::{Allocation, AllocationId, Claim, Holder, Pool, PoolId, TenantId};
-use crate::state::find::{containment_chains, pool_find, tenant_find_or_reject};
+use crate::record::{Allocation, AllocationId, Claim, Holder, Pool, TenantId};
+use crate::state::find::{containment_chains, tenant_find_or_reject};
 use crate::state::store::Store;
 use crate::state::views::allocation_view;
 use crate::types::{
     AllocationFilter, AllocationKey, AllocationView, Name, Page, Prefix, Rejection,
 };
 
-use super::candidates::{IndexedFilter, pools_named, selected_block, selected_owners};
-use super::list::{block_matches_filter, owner_matches_filter, pools_after};
+use super::candidates::{IndexedFilter, selected_block, selected_owners};
+use super::list::{block_matches_filter, owner_matches_filter};
+use super::listing::ListStep;
 use super::page::{ListPageBuilder, ListTenantScope, passes_optional_filter};
+use super::pool_order::PoolOrder;
 
 /// Lists a tenant's allocations that match a filter.
 /// Implements [`State::allocations`](crate::State::allocations).
 pub(crate) fn allocations_list(
-    store: &Store,
+    step: &ListStep<'_>,
     tenant: &Name,
     filter: &AllocationFilter,
     after: Option<&AllocationKey>,
     limit: usize,
 ) -> Result<Page<AllocationView, AllocationKey>, Rejection> {
-    let tenant = tenant_find_or_reject(store, tenant)?;
+    let tenant = tenant_find_or_reject(step.store, tenant)?;
     let mut builder = ListPageBuilder::new(limit);
     let flow = list_tenant_allocations(
-        store,
+        step,
         tenant,
         ListTenantScope::Tenant,
         filter,
@@ -39,13 +40,20 @@ pub(crate) fn allocations_list(
 
 /// Adds a tenant's allocations after a key, until the page is full.
 pub(super) fn list_tenant_allocations(
-    store: &Store,
+    step: &ListStep<'_>,
     tenant: TenantId,
     visibility: ListTenantScope,
     filter: &AllocationFilter,
     after: Option<&AllocationKey>,
-    builder: &mut ListPageBuilder<AllocationView, AllocationKey>,
+    builder: &mut AllocationPageBuilder,
 ) -> ControlFlow<()> {
+    let list = AllocationList {
+        step,
+        order: &PoolOrder::new(step, tenant, after),
+        tenant,
+        visibility,
+        filter,
+    };
     let indexed = IndexedFilter {
         owners: selected_owners(filter.owner.as_ref(), filter.owner_prefix.as_ref()),
         block: selected_block(filter.within, filter.contains),
@@ -53,189 +61,125 @@ pub(super) fn list_tenant_allocations(
         pool: None,
         space: filter.space.as_ref(),
     };
-    let is_listed = |id: &AllocationId| {
-        let allocation = store.allocation(*id);
-        let is_in_scope = match visibility {
-            ListTenantScope::Tenant => {
-                filter.pool.is_none() || store.pool(allocation.pool).tenant == tenant
-            }
-            ListTenantScope::All => holder_tenant(store, allocation) == tenant,
-        };
-        // List a range claim only if the filter selects by owner, because such a claim takes no space in its pool.
-        is_in_scope && (indexed.owners.is_some() || !allocation.is_range_claim())
-    };
     let candidates = |steps_max| {
-        let ids = indexed.allocations(store, tenant, visibility, steps_max)?;
-        let listed = ids.into_iter().filter(is_listed);
-        Some(
-            listed
-                .map(|id| (allocation_key(store, tenant, id), id))
-                .collect(),
-        )
+        let mut ids = indexed.allocations(step.store, tenant, visibility, steps_max)?;
+        // List a range claim only if the filter selects by owner, because such a claim takes no space in its pool.
+        ids.retain(|id| indexed.owners.is_some() || !step.store.allocation(*id).is_range_claim());
+        let keyed = ids.into_iter().filter_map(|id| Some((list.key(id)?, id)));
+        Some(keyed.collect())
     };
-    let item_of = |id| allocation_list_item(store, tenant, filter, id);
+    let item_of = |id| list.item(id);
     builder.fill(after, candidates, item_of, |builder| {
-        scan_tenant_allocations(store, tenant, visibility, filter, after, builder)
+        list.scan(after, builder)
     })
 }
 
-/// The pagination key of an allocation in a tenant's list.
-fn allocation_key(store: &Store, viewer: TenantId, id: AllocationId) -> AllocationKey {
-    let allocation = store.allocation(id);
-    let (pool, cidr) = (store.pool(allocation.pool), allocation.block);
-    if pool.tenant == viewer {
-        let pool = pool.spec.name.clone();
-        AllocationKey::Own { pool, cidr }
-    } else {
-        AllocationKey::Foreign {
-            cidr,
-            allocation: id,
-        }
-    }
-}
+type AllocationPageBuilder = ListPageBuilder<AllocationView, AllocationKey>;
 
-/// The view of an allocation; `None` if the allocation or its pool does not match the filter.
-fn allocation_list_item(
-    store: &Store,
-    viewer: TenantId,
-    filter: &AllocationFilter,
-    id: AllocationId,
-) -> Option<AllocationView> {
-    let allocation = store.allocation(id);
-    let passes = allocation_pool_matches(store.pool(allocation.pool), filter)
-        && allocation_matches_filter(store, viewer, allocation, filter);
-    passes.then(|| allocation_view(store, id))
-}
-
-/// The tenant's pools whose names sort after `after`, in order. With `named`, only the pools of that name or alias.
-pub(crate) fn named_pools_after<'s>(
-    store: &'s Store,
-    tenant: TenantId,
-    named: Option<&Name>,
-    after: Option<&'s Name>,
-) -> Box<dyn Iterator<Item = PoolId> + 's> {
-    let Some(name) = named else {
-        return Box::new(pools_after(store, tenant, after));
-    };
-    let mut pools = pools_named(store, tenant, name);
-    let name_of = |id: &PoolId| &store.pool(*id).spec.name;
-    pools.retain(|id| Some(name_of(id)) > after);
-    pools.sort_by_key(name_of);
-    Box::new(pools.into_iter())
-}
-
-/// Adds a tenant's allocations after a key, pool by pool, until the page is full.
-fn scan_tenant_allocations(
-    store: &Store,
+/// One tenant's list of allocations, in one step of a listing.
+struct AllocationList<'s> {
+    step: &'s ListStep<'s>,
+    order: &'s PoolOrder<'s>,
     tenant: TenantId,
     visibility: ListTenantScope,
-    filter: &AllocationFilter,
-    after: Option<&AllocationKey>,
-    builder: &mut ListPageBuilder<AllocationView, AllocationKey>,
-) -> ControlFlow<()> {
-    let own = match after {
-        None => None,
-        Some(AllocationKey::Own { pool, cidr }) => Some((pool, *cidr)),
-        Some(AllocationKey::Foreign { cidr, allocation }) => {
-            let after = Some((*cidr, *allocation));
-            return list_cross_tenant_allocations(
-                store, tenant, visibility, after, filter, builder,
-            );
-        }
-    };
-    let begun = own.and_then(|(pool, cidr)| Some((pool_find(store, tenant, pool)?, Some(cidr))));
-    let rest = named_pools_after(
-        store,
-        tenant,
-        filter.pool.as_ref(),
-        own.map(|(pool, _)| pool),
-    );
-    for (id, from) in begun.into_iter().chain(rest.map(|id| (id, None))) {
-        let (pool, rows_before) = (store.pool(id), builder.row_count());
-        if allocation_pool_matches(pool, filter) {
-            list_pool_allocations(store, id, visibility, from, filter, builder)?;
-        }
-        if builder.row_count() == rows_before {
-            // Count a pool that yielded no rows as one examined row, so that many such pools also end the page. Its key
-            // sorts after all of the pool's allocations.
-            if builder.is_full() {
-                return ControlFlow::Break(());
-            }
-            let (pool, cidr) = (pool.spec.name.clone(), Prefix::LAST);
-            builder.add_examined_row(AllocationKey::Own { pool, cidr }, None);
-        }
-    }
-    list_cross_tenant_allocations(store, tenant, visibility, None, filter, builder)
+    filter: &'s AllocationFilter,
 }
 
-/// Adds a tenant's allocations in other tenants' pools after a block, until the page is full.
-fn list_cross_tenant_allocations(
-    store: &Store,
-    tenant: TenantId,
-    visibility: ListTenantScope,
-    after: Option<(Prefix, AllocationId)>,
-    filter: &AllocationFilter,
-    builder: &mut ListPageBuilder<AllocationView, AllocationKey>,
-) -> ControlFlow<()> {
-    if visibility == ListTenantScope::Tenant && filter.pool.is_some() {
-        return ControlFlow::Continue(());
-    }
-    for (cidr, id) in store.index().cross_tenant.allocations_after(tenant, after) {
-        if builder.is_full() {
-            return ControlFlow::Break(());
-        }
-        let item = allocation_list_item(store, tenant, filter, id);
-        builder.add_examined_row(
-            AllocationKey::Foreign {
-                cidr,
-                allocation: id,
-            },
-            item,
+impl AllocationList<'_> {
+    /// The pagination key of an allocation; `None` if the allocation is newer than the order.
+    fn key(&self, id: AllocationId) -> Option<AllocationKey> {
+        let (pool, cidr) = (
+            self.order.pool_of(id)?.1,
+            self.step.store.allocation(id).block,
         );
+        Some(if pool.tenant == self.tenant {
+            let pool = pool.spec.name.clone();
+            AllocationKey::Own { pool, cidr }
+        } else {
+            let allocation = id;
+            AllocationKey::Foreign { cidr, allocation }
+        })
     }
-    ControlFlow::Continue(())
-}
 
-/// Adds one pool's allocations after a block, until the page is full.
-fn list_pool_allocations(
-    store: &Store,
-    pool: PoolId,
-    visibility: ListTenantScope,
-    after: Option<Prefix>,
-    filter: &AllocationFilter,
-    builder: &mut ListPageBuilder<AllocationView, AllocationKey>,
-) -> ControlFlow<()> {
-    let (tenant, name) = {
-        let pool = store.pool(pool);
-        (pool.tenant, &pool.spec.name)
-    };
-    let (nodes, block) = (
-        &store.index().nodes,
-        selected_block(filter.within, filter.contains),
-    );
-    store
-        .pool_index(pool)
-        .visit_allocations(nodes, block, after.map(Prefix::first), &mut |id| {
-            let allocation = store.allocation(id);
-            if after.is_some_and(|after| allocation.block <= after) {
-                return ControlFlow::Continue(());
+    /// The view of an allocation; `None` if the allocation is not in the list.
+    fn item(&self, id: AllocationId) -> Option<AllocationView> {
+        let (store, tenant, filter) = (self.step.store, self.tenant, self.filter);
+        let allocation = store.allocation(id);
+        let pool = store.pool(allocation.pool);
+        let is_held = || holder_tenant(store, allocation) == tenant;
+        let is_in_scope = match self.visibility {
+            ListTenantScope::Tenant => {
+                pool.tenant == tenant || (filter.pool.is_none() && is_held())
             }
+            ListTenantScope::All => is_held(),
+        };
+        let passes = !self.step.skips_block(allocation)
+            && is_in_scope
+            && allocation_pool_matches(pool, filter)
+            && allocation_matches_filter(store, tenant, allocation, filter);
+        passes.then(|| allocation_view(store, id))
+    }
+
+    /// Adds the allocations after a key, pool by pool, until the page is full.
+    fn scan(
+        &self,
+        after: Option<&AllocationKey>,
+        builder: &mut AllocationPageBuilder,
+    ) -> ControlFlow<()> {
+        let (order, tenant, filter) = (self.order, self.tenant, self.filter);
+        let own = match after {
+            None => None,
+            Some(AllocationKey::Own { pool, cidr }) => Some((pool, *cidr)),
+            Some(AllocationKey::Foreign { cidr, allocation }) => {
+                return self.scan_cross_tenant(Some((*cidr, *allocation)), builder);
+            }
+        };
+        let begun = own.map(|(name, cidr)| (name, order.pool_named(tenant, name), Some(cidr)));
+        let rest = order.pools_after(tenant, filter.pool.as_ref(), own.map(|(name, _)| name));
+        let block = selected_block(filter.within, filter.contains);
+        for (name, pool, from) in begun.into_iter().chain(rest.map(|it| (it.0, it.1, None))) {
+            let rows_before = builder.row_count();
+            let add = |builder: &mut AllocationPageBuilder, cidr, id: Option<AllocationId>| {
+                if builder.is_full() {
+                    return ControlFlow::Break(());
+                }
+                let (pool, item) = (name.clone(), id.and_then(|id| self.item(id)));
+                builder.add_examined_row(AllocationKey::Own { pool, cidr }, item);
+                ControlFlow::Continue(())
+            };
+            if let Some(pool) = pool.filter(|(_, pool)| {
+                !self.step.skips_content(pool) && allocation_pool_matches(pool, filter)
+            }) {
+                order
+                    .visit_allocations(pool, block, from, &mut |cidr, id| add(builder, cidr, id))?;
+            }
+            if builder.row_count() == rows_before {
+                // Count a pool that yielded no rows as one examined row, so that many such pools also end the page. Its
+                // key sorts after all of the pool's allocations.
+                add(builder, Prefix::LAST, None)?;
+            }
+        }
+        self.scan_cross_tenant(None, builder)
+    }
+
+    /// Adds the tenant's allocations in other tenants' pools after a block, until the page is full.
+    fn scan_cross_tenant(
+        &self,
+        after: Option<(Prefix, AllocationId)>,
+        builder: &mut AllocationPageBuilder,
+    ) -> ControlFlow<()> {
+        if self.visibility == ListTenantScope::Tenant && self.filter.pool.is_some() {
+            return ControlFlow::Continue(());
+        }
+        for (cidr, allocation) in self.order.cross_tenant_after(self.tenant, after) {
             if builder.is_full() {
                 return ControlFlow::Break(());
             }
-            let listed =
-                visibility == ListTenantScope::Tenant || holder_tenant(store, allocation) == tenant;
-            let passes = listed && allocation_matches_filter(store, tenant, allocation, filter);
-            let item = passes.then(|| allocation_view(store, id));
-            builder.add_examined_row(
-                AllocationKey::Own {
-                    pool: name.clone(),
-                    cidr: allocation.block,
-                },
-                item,
-            );
-            ControlFlow::Continue(())
-        })
+            let key = AllocationKey::Foreign { cidr, allocation };
+            builder.add_examined_row(key, self.item(allocation));
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 /// The tenant that owns an allocation. A pool's own reservation belongs to the pool's tenant.

@@ -8,6 +8,8 @@ use crate::state::store::keys::grace_block_name_key;
 use crate::state::views::claims::claim_view_by_id;
 use crate::types::{ClaimBlock, ClaimView, Name, Page, Rejection, ViewBytes};
 
+use super::claim_order::ClaimOrder;
+use super::listing::ListStep;
 use super::outline::ClaimOutline;
 use super::page::ListPageBuilder;
 
@@ -44,27 +46,25 @@ pub(crate) fn released_claim(store: &Store, tenant: &Name, claim: &Name) -> Opti
 }
 
 /// Lists the active and released blocks of the wanted claims, by name.
-/// Implements [`State::allocations_by_claim`](crate::State::allocations_by_claim).
+/// Implements [`Lists::allocations_by_claim`](crate::state::Lists::allocations_by_claim).
 pub(crate) fn allocations_by_claim(
-    store: &Store,
+    step: &ListStep<'_>,
     tenant: &Name,
     is_wanted: &dyn Fn(ClaimOutline<'_>) -> bool,
     replanned_at: Option<u64>,
     after: Option<&ListKey>,
     limit: usize,
 ) -> Result<Page<ClaimBlock, ListKey>, Rejection> {
-    let tenant = tenant_find_or_reject(store, tenant)?;
+    let (store, tenant) = (step.store, tenant_find_or_reject(step.store, tenant)?);
+    let order = ClaimOrder::new(step, tenant, after);
     let last_name = after.map_or("", |key| key.name.as_str());
-    let start = IndexKey::from_text(u64::from(tenant), last_name);
-    let active = store
-        .index()
-        .claim_names
-        .iter_after(start, store.tables().claim_keys());
-    let mut active = active
-        .map_while(|id| Some((claim_name_in(store, tenant, id)?, 0, id)))
-        .peekable();
+    let active = order.claims_after(after.map(|key| &key.name));
+    let mut active = active.map(|(name, id)| (name, 0, id)).peekable();
     let last_rank = after.and_then(|key| key.rank).unwrap_or(u64::MAX);
-    let mut released = released_blocks_after(store, tenant, last_name, last_rank).peekable();
+    // A released block whose claim was renamed during the listing has its place among the active claims.
+    let mut released = released_blocks_after(store, tenant, last_name, last_rank)
+        .map(|(name, rank, id)| (name, rank, (order.name_of(id) == Some(name)).then_some(id)))
+        .peekable();
     let mut builder = ListPageBuilder::new(limit);
     while let Some((name, rank, id)) = active
         .next_if(|row| released.peek().is_none_or(|other| row < other))
@@ -73,20 +73,6 @@ pub(crate) fn allocations_by_claim(
         if builder.is_full() {
             return Ok(builder.into_page(true));
         }
-        let allocation = store.allocation(id);
-        let is_superseded = allocation.grace_period().is_some()
-            && (claim_find(store, tenant, name).is_some()
-                || store
-                    .index()
-                    .lifecycle
-                    .grace_block_by_claim_name(store.tables(), tenant, name)
-                    != Some(id));
-        // The previous page already had this name's current block. Skip a block that has become current since then.
-        let is_repeated = !is_superseded && name.as_str() == last_name;
-        let is_affected = replanned_at.is_none_or(|revision| {
-            allocation.revision < revision
-                && revision <= store.pool(allocation.pool).replanned_revision
-        });
         let key = ListKey {
             name: name.clone(),
             rank: released
@@ -94,9 +80,28 @@ pub(crate) fn allocations_by_claim(
                 .filter(|(next, ..)| *next == name)
                 .map(|_| rank),
         };
+        let is_later = |it| step.skips_claim(it) && step.skips_block(it);
+        let Some(id) = id.filter(|id| !is_later(store.allocation(*id))) else {
+            builder.add_examined_row(key, None);
+            continue;
+        };
+        let allocation = store.allocation(id);
         let claim = allocation
             .claim()
             .expect("the name indexes refer to claims");
+        let is_superseded = allocation.grace_period().is_some()
+            && (claim_find(store, tenant, &claim.name).is_some()
+                || store.index().lifecycle.grace_block_by_claim_name(
+                    store.tables(),
+                    tenant,
+                    &claim.name,
+                ) != Some(id));
+        // The previous page already had this name's current block. Skip a block that has become current since then.
+        let is_repeated = !is_superseded && name.as_str() == last_name;
+        let is_affected = replanned_at.is_none_or(|revision| {
+            allocation.revision < revision
+                && revision <= store.pool(allocation.pool).replanned_revision
+        });
         let outline = ClaimOutline {
             store,
             allocation,

@@ -17,44 +17,45 @@ use crate::types::{
 
 use super::list::{list_tenant_claims, list_tenant_pools, tenants_after};
 use super::list_allocations::list_tenant_allocations;
+use super::listing::ListStep;
 use super::page::{ListPageBuilder, ListTenantScope};
 
 /// Lists the pools of all tenants that match a filter.
 /// Implements [`State::pools_everywhere`](crate::State::pools_everywhere).
 pub(crate) fn pools_everywhere(
-    store: &Store,
+    step: &ListStep<'_>,
     filter: &PoolFilter,
     after: Option<&TenantKey<Name>>,
     limit: usize,
 ) -> Page<PoolView, TenantKey<Name>> {
-    list_across_tenants(store, after, limit, |tenant, after, builder| {
-        list_tenant_pools(store, tenant, ListTenantScope::All, filter, after, builder)
+    list_across_tenants(step.store, after, limit, |tenant, after, builder| {
+        list_tenant_pools(step, tenant, ListTenantScope::All, filter, after, builder)
     })
 }
 
 /// Lists the claims of all tenants that match a filter.
 /// Implements [`State::claims_everywhere`](crate::State::claims_everywhere).
 pub(crate) fn claims_everywhere(
-    store: &Store,
+    step: &ListStep<'_>,
     filter: &ClaimFilter,
     after: Option<&TenantKey<Name>>,
     limit: usize,
 ) -> Page<ClaimView, TenantKey<Name>> {
-    list_across_tenants(store, after, limit, |tenant, after, builder| {
-        list_tenant_claims(store, tenant, ListTenantScope::All, filter, after, builder)
+    list_across_tenants(step.store, after, limit, |tenant, after, builder| {
+        list_tenant_claims(step, tenant, ListTenantScope::All, filter, after, builder)
     })
 }
 
 /// Lists the allocations of all tenants that match a filter.
 /// Implements [`State::allocations_everywhere`](crate::State::allocations_everywhere).
 pub(crate) fn allocations_everywhere(
-    store: &Store,
+    step: &ListStep<'_>,
     filter: &AllocationFilter,
     after: Option<&TenantKey<AllocationKey>>,
     limit: usize,
 ) -> Page<AllocationView, TenantKey<AllocationKey>> {
-    list_across_tenants(store, after, limit, |tenant, after, builder| {
-        list_tenant_allocations(store, tenant, ListTenantScope::All, filter, after, builder)
+    list_across_tenants(step.store, after, limit, |tenant, after, builder| {
+        list_tenant_allocations(step, tenant, ListTenantScope::All, filter, after, builder)
     })
 }
 

@@ -3,8 +3,8 @@
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use core::mem;
 use core::ops::ControlFlow;
+use core::{iter, mem};
 
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::types::{PAGE_VIEW_BYTES, Page, ViewBytes};
@@ -140,6 +140,11 @@ impl<T, K> ListPageBuilder<T, K> {
         self.last_key = None;
     }
 
+    /// The key of the last row examined, for a list that consists of several parts.
+    pub(crate) fn last_key_mut(&mut self) -> &mut Option<K> {
+        &mut self.last_key
+    }
+
     /// The items, and the last key examined in the interrupted sublist, if any.
     pub(crate) fn into_items_and_last_key(self) -> (Vec<T>, Option<K>) {
         (self.items, self.last_key)
@@ -156,4 +161,18 @@ impl<T, K> ListPageBuilder<T, K> {
 
 pub(crate) fn passes_optional_filter<T>(wanted: Option<T>, test: impl FnOnce(T) -> bool) -> bool {
     wanted.is_none_or(test)
+}
+
+/// Merges two ascending sequences. A value that both have appears once.
+pub(super) fn merge_sorted<T: Ord + Copy>(
+    one: impl Iterator<Item = T>,
+    other: impl Iterator<Item = T>,
+) -> impl Iterator<Item = T> {
+    let (mut one, mut other) = (one.peekable(), other.peekable());
+    iter::from_fn(move || {
+        let least = *one.peek().into_iter().chain(other.peek()).min()?;
+        one.next_if_eq(&least);
+        other.next_if_eq(&least);
+        Some(least)
+    })
 }

@@ -13,8 +13,8 @@ use crate::types::{
     Blocks, Capacity, ClaimCounts, Family, Name, Page, TenantKey, ViewBytes, len_to_u64,
 };
 
-use super::list::pools_after;
 use super::list_everywhere::list_across_tenants;
+use super::pool_order::pools_after;
 
 /// The usage figures of one pool, for the metrics. The fields mean the same as in a
 /// [`PoolView`](crate::view::PoolView).

@@ -9,7 +9,7 @@ use core::hash::Hash;
 use crate::cow_pages::CowPages;
 use crate::record::{Allocation, Claim, Extras, PackedLabels, Pool, PoolBlock, Tenant, TenantId};
 use crate::snapshot::size;
-use crate::state::find::tenant_find_or_reject;
+use crate::state::find::{claim_find, is_old_block_of_moved_claim, tenant_find_or_reject};
 use crate::state::store::Store;
 use crate::state::views::claims::claim_view;
 use crate::state::views::pools::pool_view;
@@ -25,6 +25,7 @@ impl<'a> Seen<'a> {
         let spec = &pool.spec;
         Self {
             tenant_serial: 0,
+            placed_revision: pool.created_revision.max(pool.replanned_revision),
             name: &spec.name,
             owner: spec.owner.as_ref().map(Owner::as_str),
             description: &spec.description,
@@ -38,6 +39,7 @@ impl<'a> Seen<'a> {
     pub(crate) fn of_claim(name: &'a Name, extras: Option<&'a Extras>, block: Prefix) -> Self {
         Self {
             tenant_serial: 0,
+            placed_revision: 0,
             name,
             owner: extras.and_then(|extras| Some(extras.owner.as_ref()?.as_str())),
             description: extras.map_or("", |extras| &extras.description),
@@ -54,6 +56,11 @@ impl<'a> Seen<'a> {
     /// block.
     pub fn identity(&self) -> impl Hash {
         (self.tenant_serial, self.name, self.first_block)
+    }
+
+    /// The revision since which the object has had its place in a search.
+    pub fn placed_revision(&self) -> u64 {
+        self.placed_revision
     }
 
     /// The object's name.
@@ -114,8 +121,8 @@ impl core::fmt::Debug for Seen<'_> {
 }
 
 const SEARCH_STAGE_TENANTS: u8 = 0;
-const SEARCH_STAGE_POOLS: u8 = 1;
-const SEARCH_STAGE_CLAIMS: u8 = 2;
+pub(crate) const SEARCH_STAGE_POOLS: u8 = 1;
+pub(crate) const SEARCH_STAGE_CLAIMS: u8 = 2;
 const _: () = assert!(SearchCursor::FIRST_PAST.table == SEARCH_STAGE_CLAIMS + 1);
 
 /// A copy-on-write snapshot of the objects to search, of one tenant or of all tenants. While the snapshot exists, the
@@ -172,9 +179,14 @@ pub(crate) fn found_objects(
             is_wanted.then(|| Found::Pool(Box::new(pool_view(store, index))))
         }
         _ => {
-            let allocation = tables.allocations.get(index)?;
+            let mut allocation = tables.allocations.get(index)?;
+            // Follow a claim that has moved since the search took its snapshot.
+            if is_old_block_of_moved_claim(store, allocation) {
+                let claim = allocation.claim()?;
+                allocation = store.allocation(claim_find(store, claim.tenant, &claim.name)?);
+            }
             let claim = active_claim_of_allocation(allocation, tenant)?;
-            matches(&searchable_claim_fields(claim, allocation.block))
+            matches(&searchable_claim_fields(claim, allocation))
                 .then(|| Found::Claim(Box::new(claim_view(store, allocation, claim))))
         }
     }
@@ -234,10 +246,7 @@ impl Searched {
                 }),
                 _ => self.allocations.get(index).and_then(|allocation| {
                     let claim = active_claim_of_allocation(allocation, self.tenant)?;
-                    in_tenant(
-                        claim.tenant,
-                        searchable_claim_fields(claim, allocation.block),
-                    )
+                    in_tenant(claim.tenant, searchable_claim_fields(claim, allocation))
                 }),
             };
             if let Some(seen) = seen {
@@ -253,6 +262,7 @@ fn searchable_tenant_fields(tenant: Option<&Tenant>, of: Option<TenantId>) -> Op
     let spec = &tenant.filter(|_| of.is_none())?.spec;
     Some(Seen {
         tenant_serial: 0,
+        placed_revision: 0,
         name: &spec.name,
         owner: None,
         description: &spec.description,
@@ -277,8 +287,11 @@ fn active_claim_of_allocation(allocation: &Allocation, of: Option<TenantId>) -> 
         .then_some(claim)
 }
 
-fn searchable_claim_fields(claim: &Claim, block: Prefix) -> Seen<'_> {
-    Seen::of_claim(&claim.name, claim.extras.as_deref(), block)
+fn searchable_claim_fields<'a>(claim: &'a Claim, allocation: &Allocation) -> Seen<'a> {
+    Seen {
+        placed_revision: allocation.allocated_revision(),
+        ..Seen::of_claim(&claim.name, claim.extras.as_deref(), allocation.block)
+    }
 }
 
 impl ViewBytes for Found {
@@ -301,6 +314,7 @@ pub(crate) enum SearchableLabels<'a> {
 pub struct Seen<'a> {
     /// The serial number of the tenant of a pool or claim. It is 0 until a scan sets it.
     pub(crate) tenant_serial: u64,
+    pub(crate) placed_revision: u64,
     pub(crate) name: &'a Name,
     pub(crate) owner: Option<&'a str>,
     pub(crate) description: &'a str,

@@ -10,8 +10,9 @@ use crate::record::TenantId;
 use crate::state::store::Store;
 use crate::types::Name;
 
-use super::list::{active_claims_after, pools_after};
+use super::claim_order::active_claims_after;
 use super::list_by_claim::released_blocks_after;
+use super::pool_order::pools_after;
 
 /// A tenant counts as large if it has at least 1/`LARGE_TENANT_SHARE` of all records. A search in a large tenant scans
 /// all records, because skipping another tenant's record is several times cheaper than finding a record through an

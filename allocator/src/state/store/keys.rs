@@ -5,7 +5,7 @@ use crate::record::{
     Allocation, AllocationId, Claim, Pool, PoolId, ReconcileScopeId, ReconcileScopeRecord,
     SuspectedOrphan, Tenant, TenantId,
 };
-use crate::types::SuspectHolder;
+use crate::types::{Name, SuspectHolder};
 
 /// The number of low bits in a key's tail that hold a release's serial number. The prefix length is above them.
 pub(super) const RELEASE_SERIAL_BITS: u32 = 56;
@@ -41,6 +41,15 @@ impl<'a> GracePeriodHolder<'a> {
             text: self.text.as_bytes(),
             tail,
         }
+    }
+}
+
+/// Where to start in an index by name and sequence number, to find the names after `after`, or all names.
+pub(super) fn key_after_name(after: Option<&Name>) -> (Name, u64) {
+    match after {
+        Some(name) => (name.clone(), u64::MAX),
+        // No valid name sorts before "0".
+        None => (Name::new("0").expect("a digit is a name"), 0),
     }
 }
 

@@ -109,7 +109,15 @@ impl Txn<'_> {
     }
 
     pub(crate) fn allocation_insert(&mut self, allocation: Allocation) -> AllocationId {
-        let id = self.store.tables.allocations.next_id();
+        self.allocation_insert_with_id(self.store.tables.allocations.next_id(), allocation)
+    }
+
+    /// Inserts an allocation at the vacant `id`, and returns `id`.
+    pub(crate) fn allocation_insert_with_id(
+        &mut self,
+        id: AllocationId,
+        allocation: Allocation,
+    ) -> AllocationId {
         self.store.allocation_insert_at(id, allocation);
         self.store.record_undo(UndoEntry::AllocationInserted(id));
         id

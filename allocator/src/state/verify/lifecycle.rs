@@ -6,6 +6,7 @@ use alloc::string::String;
 
 use crate::record::{Allocation, AllocationId};
 use crate::state::store::Store;
+use crate::state::store::index::lifecycle::successor_entry;
 use crate::types::{Phase, len_to_u64};
 
 use super::{VerifyFailure, check_invariant, verify_index};
@@ -62,6 +63,17 @@ pub(super) fn verify_lifecycle(store: &Store) -> Result<(), VerifyFailure> {
     let generations = kept
         .iter()
         .map(|id| (tables.allocation(*id).generation, *id));
+    let successors = (tables.allocations.iter()).filter_map(|(id, it)| successor_entry(id, it));
+    let pools = tables
+        .pools
+        .iter()
+        .map(|(id, it)| (it.replanned_revision, id));
+    check_invariant(
+        lifecycle.successors == successors.collect()
+            && store.index().replanned_pools == pools.filter(|it| it.0 > 0).collect(),
+        7,
+        || "the indexes of the changes that reorder lists".into(),
+    )?;
     check_invariant(lifecycle.generations == generations.collect(), 7, || {
         String::from("the generations of kept blocks")
     })

@@ -16,11 +16,12 @@ mod tests;
 mod watch;
 
 use ipam_types::command::SPACE_DEFAULT;
+use ipam_types::listing::Listing;
 use ipam_types::name::Name;
 use ipam_types::prefix::Family;
 use serde::Deserialize;
 
-use super::page::{ListIdentity, invalid_page_token_problem};
+use super::page::{ListIdentity, format_cursor, invalid_page_token_problem, parse_cursor};
 use crate::parse;
 use crate::problem::Problem;
 use crate::routes::{DRY_RUN, READING, RECOVERY};
@@ -234,6 +235,8 @@ pub struct List<F, K> {
     pub limit: u64,
     /// The key after which the page starts, from `pageToken`.
     pub after: Option<K>,
+    /// The listing that the page continues, from `pageToken`.
+    pub listing: Option<Listing>,
     /// The filter that an item must match.
     pub filter: F,
     identity: ListIdentity,
@@ -250,7 +253,12 @@ pub trait PageKey: Sized {
 impl<F, K: PageKey> List<F, K> {
     /// `nextPageToken` for a page that ends with `key`.
     pub fn next_page_token(&self, key: &K) -> String {
-        self.identity.encode_page_token(&key.to_text())
+        self.page_token_in_listing(None, key)
+    }
+
+    /// `nextPageToken` for a page of `listing` that ends with `key`. Nodes before 0.8.0 refuse a token with a listing.
+    pub fn page_token_in_listing(&self, listing: Option<Listing>, key: &K) -> String {
+        (self.identity).encode_page_token(&format_cursor(listing, key.to_text()))
     }
 
     fn new(
@@ -264,17 +272,17 @@ impl<F, K: PageKey> List<F, K> {
             .into_iter()
             .chain(filters.iter().map(String::as_str));
         let identity = ListIdentity::new(parts);
-        let after = match parameters.text("pageToken") {
-            None => None,
-            Some(token) => Some(
-                K::from_text(&identity.decode_page_token(token)?)
-                    .ok_or_else(invalid_page_token_problem)?,
-            ),
+        let (listing, after) = match parameters.text("pageToken") {
+            None => (None, None),
+            Some(token) => parse_cursor(&identity.decode_page_token(token)?)
+                .and_then(|(listing, key)| Some((listing, Some(K::from_text(key)?))))
+                .ok_or_else(invalid_page_token_problem)?,
         };
         Ok(Self {
             reading: parameters.read_consistency(),
             limit: parameters.limit(),
             after,
+            listing,
             filter,
             identity,
         })

@@ -15,7 +15,7 @@ use hyper::StatusCode;
 use crate::http::access::last_admin_warning;
 use crate::http::answer::{self, HandlerResult};
 use crate::http::call::ApiRequest;
-use crate::http::read::{POOLS_PER_LOCK, PageRequest, read_page};
+use crate::http::read::{POOLS_PER_LOCK, read_page};
 use crate::http::server::Server;
 use crate::http::write::{WriteResult, propose_command};
 
@@ -120,22 +120,16 @@ async fn list_credentials<T: serde::Serialize>(
     shown: impl Fn(&allocator::access::CredentialView) -> T,
 ) -> HandlerResult {
     let list = PassList::parse(call.query(), kind)?;
-    let page_request = PageRequest {
-        after: list.after.clone(),
-        limit: list.limit,
-        items_per_lock: POOLS_PER_LOCK,
-    };
-    let (page, stamp) = read_page(
+    let page = read_page(
         server,
         call,
-        list.reading,
+        &list,
         Viewer::Admin,
-        page_request,
-        |state, after, limit| Ok(state.credentials(kind, after, limit)),
+        POOLS_PER_LOCK,
+        |lists, after, limit| Ok(lists.state().credentials(kind, after, limit)),
     )
     .await?;
-    let next = page.next.map(|key| list.next_page_token(&key));
-    Ok(answer::list_response(&page.items, shown, next, stamp))
+    Ok(answer::list_response(page, shown))
 }
 
 async fn delete_credential(

@@ -1,8 +1,8 @@
 //! HTTP handlers that list pools, claims and allocations across all tenants.
 
-use allocator::State;
 use allocator::filter::TenantKey;
 use allocator::memory::ViewBytes;
+use allocator::state::Lists;
 use allocator::view::Page;
 use api::problem::Viewer;
 use api::requests::query::{self, AllocationListAll, ClaimListAll, PageKey, PoolListAll};
@@ -11,13 +11,13 @@ use serde::Serialize;
 
 use crate::http::answer::{self, HandlerResult};
 use crate::http::call::ApiRequest;
-use crate::http::read::{ALLOCATIONS_PER_LOCK, POOLS_PER_LOCK, PageRequest, read_page};
+use crate::http::read::{ALLOCATIONS_PER_LOCK, POOLS_PER_LOCK, read_page};
 use crate::http::server::Server;
 
 pub(super) async fn pool_list_all(server: &Server, call: ApiRequest) -> HandlerResult {
     let asked = PoolListAll::parse(call.query())?;
-    let read_fn = |state: &State, after: Option<&_>, limit| {
-        state.pools_everywhere(&asked.filter, after, limit)
+    let read_fn = |lists: &Lists<'_>, after: Option<&_>, limit| {
+        lists.pools_everywhere(&asked.filter, after, limit)
     };
     list_across_tenants(
         server,
@@ -32,8 +32,8 @@ pub(super) async fn pool_list_all(server: &Server, call: ApiRequest) -> HandlerR
 
 pub(super) async fn claim_list_all(server: &Server, call: ApiRequest) -> HandlerResult {
     let asked = ClaimListAll::parse(call.query())?;
-    let read_fn = |state: &State, after: Option<&_>, limit| {
-        state.claims_everywhere(&asked.filter, after, limit)
+    let read_fn = |lists: &Lists<'_>, after: Option<&_>, limit| {
+        lists.claims_everywhere(&asked.filter, after, limit)
     };
     list_across_tenants(
         server,
@@ -48,8 +48,8 @@ pub(super) async fn claim_list_all(server: &Server, call: ApiRequest) -> Handler
 
 pub(super) async fn allocation_list_all(server: &Server, call: ApiRequest) -> HandlerResult {
     let asked = AllocationListAll::parse(call.query())?;
-    let read_fn = |state: &State, after: Option<&_>, limit| {
-        state.allocations_everywhere(&asked.filter, after, limit)
+    let read_fn = |lists: &Lists<'_>, after: Option<&_>, limit| {
+        lists.allocations_everywhere(&asked.filter, after, limit)
     };
     let shown = |view: &_| Allocation::of(view, Viewer::Admin);
     list_across_tenants(server, &call, &asked, ALLOCATIONS_PER_LOCK, read_fn, shown).await
@@ -62,27 +62,13 @@ async fn list_across_tenants<F, K, V: ViewBytes, T: Serialize>(
     call: &ApiRequest,
     asked: &query::List<F, TenantKey<K>>,
     items_per_lock: usize,
-    read_fn: impl Fn(&State, Option<&TenantKey<K>>, usize) -> Page<V, TenantKey<K>>,
+    read_fn: impl Fn(&Lists<'_>, Option<&TenantKey<K>>, usize) -> Page<V, TenantKey<K>>,
     shown: impl Fn(&V) -> T,
 ) -> HandlerResult
 where
-    TenantKey<K>: PageKey + Clone,
+    TenantKey<K>: PageKey,
 {
-    let page_request = PageRequest {
-        after: asked.after.clone(),
-        limit: asked.limit,
-        items_per_lock,
-    };
-    let read_fn = |state: &State, after: Option<&_>, limit| Ok(read_fn(state, after, limit));
-    let (page, stamp) = read_page(
-        server,
-        call,
-        asked.reading,
-        Viewer::Admin,
-        page_request,
-        read_fn,
-    )
-    .await?;
-    let next = page.next.map(|key| asked.next_page_token(&key));
-    Ok(answer::list_response(&page.items, shown, next, stamp))
+    let read_fn = |lists: &Lists<'_>, after: Option<&_>, limit| Ok(read_fn(lists, after, limit));
+    let page = read_page(server, call, asked, Viewer::Admin, items_per_lock, read_fn).await?;
+    Ok(answer::list_response(page, shown))
 }

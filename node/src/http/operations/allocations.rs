@@ -9,7 +9,7 @@ use hyper::StatusCode;
 use crate::http::answer::{self, HandlerError, HandlerResult};
 use crate::http::call::ApiRequest;
 use crate::http::observe::count_and_log_claim_outcome;
-use crate::http::read::{ALLOCATIONS_PER_LOCK, PageRequest, read_page, read_state};
+use crate::http::read::{ALLOCATIONS_PER_LOCK, read_page, read_state};
 use crate::http::server::Server;
 use crate::http::write::propose_command;
 
@@ -17,26 +17,18 @@ pub(super) async fn allocation_list(server: &Server, call: ApiRequest) -> Handle
     let tenant = call.parse_path_name("tenant")?;
     let list = AllocationList::parse(call.query(), &tenant)?;
     let viewer = Viewer::Tenant(&tenant);
-    let (page, stamp) = read_page(
+    let page = read_page(
         server,
         &call,
-        list.reading,
+        &list,
         viewer,
-        PageRequest {
-            after: list.after.clone(),
-            limit: list.limit,
-            items_per_lock: ALLOCATIONS_PER_LOCK,
-        },
-        |state, after, limit| state.allocations(&tenant, &list.filter, after, limit),
+        ALLOCATIONS_PER_LOCK,
+        |lists, after, limit| lists.allocations(&tenant, &list.filter, after, limit),
     )
     .await?;
-    let next = page.next.map(|key| list.next_page_token(&key));
-    Ok(answer::list_response(
-        &page.items,
-        |view| Allocation::of(view, viewer),
-        next,
-        stamp,
-    ))
+    Ok(answer::list_response(page, |view| {
+        Allocation::of(view, viewer)
+    }))
 }
 
 pub(super) async fn allocation_show(server: &Server, call: ApiRequest) -> HandlerResult {

@@ -15,7 +15,7 @@ use hyper::StatusCode;
 use crate::http::answer::{self, HandlerResult};
 use crate::http::call::ApiRequest;
 use crate::http::observe::{count_and_log_claim_outcome, count_refused_claim, requested_pool};
-use crate::http::read::{ALLOCATIONS_PER_LOCK, PageRequest, read_page, read_state};
+use crate::http::read::{ALLOCATIONS_PER_LOCK, read_page, read_state};
 use crate::http::server::Server;
 use crate::http::write::propose_command;
 
@@ -57,26 +57,16 @@ pub(super) async fn claim_create(server: &Server, mut call: ApiRequest) -> Handl
 pub(super) async fn claim_list(server: &Server, call: ApiRequest) -> HandlerResult {
     let tenant = call.parse_path_name("tenant")?;
     let list = ClaimList::parse(call.query(), &tenant)?;
-    let (page, stamp) = read_page(
+    let page = read_page(
         server,
         &call,
-        list.reading,
+        &list,
         Viewer::Tenant(&tenant),
-        PageRequest {
-            after: list.after.clone(),
-            limit: list.limit,
-            items_per_lock: ALLOCATIONS_PER_LOCK,
-        },
-        |state, after, limit| state.claims(&tenant, &list.filter, after, limit),
+        ALLOCATIONS_PER_LOCK,
+        |lists, after, limit| lists.claims(&tenant, &list.filter, after, limit),
     )
     .await?;
-    let next = page.next.map(|key| list.next_page_token(&key));
-    Ok(answer::list_response(
-        &page.items,
-        |view| Claim::from(view),
-        next,
-        stamp,
-    ))
+    Ok(answer::list_response(page, |view| Claim::from(view)))
 }
 
 pub(super) async fn claim_show(server: &Server, call: ApiRequest) -> HandlerResult {

@@ -10,7 +10,7 @@ use hyper::StatusCode;
 
 use crate::http::answer::{self, HandlerResult};
 use crate::http::call::ApiRequest;
-use crate::http::read::{POOLS_PER_LOCK, PageRequest, read_page, read_state};
+use crate::http::read::{POOLS_PER_LOCK, read_page, read_state};
 use crate::http::server::Server;
 use crate::http::write::propose_command;
 
@@ -27,27 +27,16 @@ pub(super) async fn class_list(server: &Server, call: ApiRequest) -> HandlerResu
     let tenant = call.parse_path_name("tenant")?;
     let list = ClassList::parse(call.query(), &tenant)?;
     let viewer = Viewer::Tenant(&tenant);
-    let page_request = PageRequest {
-        after: list.after.clone(),
-        limit: list.limit,
-        items_per_lock: POOLS_PER_LOCK,
-    };
-    let (page, stamp) = read_page(
+    let page = read_page(
         server,
         &call,
-        list.reading,
+        &list,
         viewer,
-        page_request,
-        |state, after, limit| state.classes(&tenant, &list.filter, after, limit),
+        POOLS_PER_LOCK,
+        |lists, after, limit| lists.classes(&tenant, &list.filter, after, limit),
     )
     .await?;
-    let next = page.next.map(|key| list.next_page_token(&key));
-    Ok(answer::list_response(
-        &page.items,
-        |view| Class::from(view),
-        next,
-        stamp,
-    ))
+    Ok(answer::list_response(page, |view| Class::from(view)))
 }
 
 pub(super) async fn class_show(server: &Server, call: ApiRequest) -> HandlerResult {

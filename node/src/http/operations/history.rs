@@ -2,8 +2,9 @@
 
 use allocator::State;
 use allocator::answer::Rejection;
-use allocator::history::{self, ChangeLogKey};
+use allocator::history::{self, ChangeLogKey, HoldingView};
 use allocator::name::Name;
+use allocator::state::Lists;
 use allocator::view::Page;
 use api::problem::Viewer;
 use api::requests::query::{ChangeList, ChangeLog, HistoryList};
@@ -13,9 +14,9 @@ use axum::response::Response;
 use hyper::StatusCode;
 use serde::Serialize;
 
-use crate::http::answer::{self, HandlerResult, RevisionHeaders};
+use crate::http::answer::{self, HandlerResult, ListPage};
 use crate::http::call::ApiRequest;
-use crate::http::read::{ALLOCATIONS_PER_LOCK, POOLS_PER_LOCK, PageRequest, read_page};
+use crate::http::read::{ALLOCATIONS_PER_LOCK, POOLS_PER_LOCK, read_page};
 use crate::http::server::Server;
 
 pub(super) async fn history_list(server: &Server, call: ApiRequest) -> HandlerResult {
@@ -30,59 +31,41 @@ pub(super) async fn history_list_all(server: &Server, call: ApiRequest) -> Handl
 async fn list_history(server: &Server, call: &ApiRequest, tenant: Option<&Name>) -> HandlerResult {
     let list = HistoryList::parse(call.query(), tenant)?;
     let viewer = tenant.map_or(Viewer::Admin, Viewer::Tenant);
-    let page_request = PageRequest {
-        after: list.after.clone(),
-        limit: list.limit,
-        items_per_lock: ALLOCATIONS_PER_LOCK,
-    };
-    let read_fn = |state: &State, after: Option<&_>, limit| {
+    let read_fn = |lists: &Lists<'_>, after: Option<&_>, limit| {
+        let state = lists.state();
         if let Some(tenant) = tenant.filter(|tenant| !state.tenant_is_known(tenant)) {
             let tenant = tenant.clone();
             return Err(Rejection::TenantNotFound { tenant });
         }
-        let hidden = state.history_before(call.authorization.first_visible_revision(state));
-        Ok(state.history(&list.filter, after.max(hidden.as_ref()), limit))
+        let visible = call.authorization.first_visible_revision(state);
+        let hidden = state.history_before(visible);
+        let mut page = lists.history(&list.filter, after.max(hidden.as_ref()), limit);
+        // A forged token can point at the hidden allocations from among the current ones.
+        let gone = |item: &HoldingView| item.end.as_ref()?.gone_revision;
+        page.items
+            .retain(|item| gone(item).is_none_or(|gone| gone >= visible));
+        Ok(page)
     };
-    let (page, stamp) =
-        read_page(server, call, list.reading, viewer, page_request, read_fn).await?;
+    let page = read_page(server, call, &list, viewer, ALLOCATIONS_PER_LOCK, read_fn).await?;
     let shown = |view: &_| Holding::of(view, viewer);
-    let next = page.next.map(|key| list.next_page_token(&key));
-    Ok(history_page_response(
-        server,
-        &page.items,
-        shown,
-        next,
-        stamp,
-    ))
+    Ok(history_page_response(server, page, shown))
 }
 
 pub(super) async fn change_list(server: &Server, call: ApiRequest) -> HandlerResult {
     let list = ChangeList::parse(call.query())?;
-    let page_request = PageRequest {
-        after: list.after,
-        limit: list.limit,
-        items_per_lock: ALLOCATIONS_PER_LOCK,
-    };
     let read_fn =
-        |state: &State, after: Option<&_>, limit| Ok(state.changes(&list.filter, after, limit));
-    let (page, stamp) = read_page(
+        |lists: &Lists<'_>, after: Option<&_>, limit| Ok(lists.changes(&list.filter, after, limit));
+    let page = read_page(
         server,
         &call,
-        list.reading,
+        &list,
         Viewer::Admin,
-        page_request,
+        ALLOCATIONS_PER_LOCK,
         read_fn,
     )
     .await?;
-    let next = page.next.map(|key| list.next_page_token(&key));
     let shown = |view: &_| Change::from(view);
-    Ok(history_page_response(
-        server,
-        &page.items,
-        shown,
-        next,
-        stamp,
-    ))
+    Ok(history_page_response(server, page, shown))
 }
 
 pub(super) async fn claim_changes(server: &Server, call: ApiRequest) -> HandlerResult {
@@ -103,34 +86,21 @@ async fn list_object_changes(
 ) -> HandlerResult {
     let (tenant, name) = (call.parse_path_name("tenant")?, call.parse_path_name(kind)?);
     let list = ChangeLog::parse(call.query(), &format!("{tenant} {kind} {name}"))?;
-    let request = PageRequest {
-        after: list.after.clone(),
-        limit: list.limit,
-        items_per_lock: POOLS_PER_LOCK,
+    let read_fn = |lists: &Lists<'_>, after: Option<&_>, limit| {
+        read(lists.state(), &tenant, &name, after, limit)
     };
-    let read_fn =
-        |state: &State, after: Option<&_>, limit| read(state, &tenant, &name, after, limit);
     let viewer = Viewer::Tenant(&tenant);
-    let (page, stamp) = read_page(server, call, list.reading, viewer, request, read_fn).await?;
-    let next = page.next.map(|key| list.next_page_token(&key));
+    let page = read_page(server, call, &list, viewer, POOLS_PER_LOCK, read_fn).await?;
     let shown = |view: &_| ObjectChange::from(view);
-    Ok(history_page_response(
-        server,
-        &page.items,
-        shown,
-        next,
-        stamp,
-    ))
+    Ok(history_page_response(server, page, shown))
 }
 
 /// Builds the response for a page of the history, with the start and the gaps of the retained history. The start is
 /// read after the items, so the response never claims to reach back further than the items do.
 pub(super) fn history_page_response<V, T: Serialize>(
     server: &Server,
-    items: &[V],
+    page: ListPage<V>,
     shown: impl Fn(&V) -> T,
-    next_page_token: Option<String>,
-    stamp: RevisionHeaders,
 ) -> Response {
     let (since_ms, history_gaps) = server.replica().applied().read(|state| {
         let since_ms = state.history_reach().since_ms;
@@ -143,12 +113,12 @@ pub(super) fn history_page_response<V, T: Serialize>(
     });
     let document = HistoryPage {
         list: ListOf {
-            items: Shown(items, shown),
-            next_page_token,
-            revision: stamp.revision,
+            items: Shown(&page.items, shown),
+            next_page_token: page.next_page_token,
+            revision: page.revision,
         },
         history_since: Some(Time(since_ms)),
         history_gaps,
     };
-    answer::json_response_with_capacity(StatusCode::OK, &document, items.len(), stamp)
+    answer::json_response_with_capacity(StatusCode::OK, &document, page.items.len(), page.stamp)
 }

@@ -15,9 +15,7 @@ use crate::http::budget::estimate_bulk_response_bytes;
 use crate::http::call::ApiRequest;
 use crate::http::observe::count_and_log_claim_outcome;
 use crate::http::page_size::page_limit_to_usize;
-use crate::http::read::{
-    POOLS_PER_LOCK, PageRequest, read_page, read_state, read_state_min_revision,
-};
+use crate::http::read::{POOLS_PER_LOCK, read_page, read_state, read_state_min_revision};
 use crate::http::server::Server;
 use crate::http::write::propose_command;
 
@@ -37,26 +35,16 @@ pub(super) async fn pool_create(server: &Server, mut call: ApiRequest) -> Handle
 pub(super) async fn pool_list(server: &Server, call: ApiRequest) -> HandlerResult {
     let tenant = call.parse_path_name("tenant")?;
     let list = PoolList::parse(call.query(), &tenant)?;
-    let (page, stamp) = read_page(
+    let page = read_page(
         server,
         &call,
-        list.reading,
+        &list,
         Viewer::Tenant(&tenant),
-        PageRequest {
-            after: list.after.clone(),
-            limit: list.limit,
-            items_per_lock: POOLS_PER_LOCK,
-        },
-        |state, after, limit| state.pools(&tenant, &list.filter, after, limit),
+        POOLS_PER_LOCK,
+        |lists, after, limit| lists.pools(&tenant, &list.filter, after, limit),
     )
     .await?;
-    let next = page.next.map(|key| list.next_page_token(&key));
-    Ok(answer::list_response(
-        &page.items,
-        |view| Pool::from(view),
-        next,
-        stamp,
-    ))
+    Ok(answer::list_response(page, |view| Pool::from(view)))
 }
 
 pub(super) async fn pool_show(server: &Server, call: ApiRequest) -> HandlerResult {

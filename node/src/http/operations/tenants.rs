@@ -11,7 +11,7 @@ use hyper::StatusCode;
 use crate::http::access::CallerIdentity;
 use crate::http::answer::{self, HandlerResult};
 use crate::http::call::ApiRequest;
-use crate::http::read::{POOLS_PER_LOCK, PageRequest, read_page, read_state};
+use crate::http::read::{POOLS_PER_LOCK, read_page, read_state};
 use crate::http::server::Server;
 use crate::http::write::propose_command;
 
@@ -30,18 +30,14 @@ pub(super) async fn tenant_list(server: &Server, call: ApiRequest) -> HandlerRes
     let seen = identity
         .filter(|_| !server.access().allows_anonymous())
         .and_then(CallerIdentity::tenants);
-    let page_request = PageRequest {
-        after: list.after.clone(),
-        limit: list.limit,
-        items_per_lock: POOLS_PER_LOCK,
-    };
-    let (page, stamp) = read_page(
+    let page = read_page(
         server,
         &call,
-        list.reading,
+        &list,
         Viewer::Admin,
-        page_request,
-        |state, after, limit| {
+        POOLS_PER_LOCK,
+        |lists, after, limit| {
+            let state = lists.state();
             Ok(match &seen {
                 Some(seen) => state.tenants_among(seen, &list.filter, after, limit),
                 None => state.tenants(&list.filter, after, limit),
@@ -49,13 +45,7 @@ pub(super) async fn tenant_list(server: &Server, call: ApiRequest) -> HandlerRes
         },
     )
     .await?;
-    let next = page.next.map(|key| list.next_page_token(&key));
-    Ok(answer::list_response(
-        &page.items,
-        |view| Tenant::from(view),
-        next,
-        stamp,
-    ))
+    Ok(answer::list_response(page, |view| Tenant::from(view)))
 }
 
 pub(super) async fn tenant_show(server: &Server, call: ApiRequest) -> HandlerResult {

@@ -119,7 +119,7 @@ pub(super) fn written_object_response(
             request
                 .target
                 .resource
-                .list_records_page(state, &request.tenant, &selection, None, None, 1)
+                .list_records_page(&state.lists(), &request.tenant, &selection, None, None, 1)
                 .ok()?
                 .items
                 .pop()

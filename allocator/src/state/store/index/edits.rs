@@ -4,6 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::record::{Event, InternedStringId, PoolId, Replaced, ReplacedRecord};
+use crate::state::store::keys::key_after_name;
 use crate::state::store::tables::Tables;
 use crate::types::{EventKind, Name, Prefix, WatchedKind};
 
@@ -28,6 +29,8 @@ pub(crate) enum ReplacedKey {
     PoolName(Name, Name),
     /// The tenant, the space and a CIDR of a root pool.
     Root(Name, Name, Prefix),
+    /// The tenant, the space and a CIDR of a child pool.
+    Child(Name, Name, Prefix),
     /// The tenant, the space and the block of a pool's reservation.
     Reservation(Name, Name, Prefix),
 }
@@ -77,16 +80,51 @@ impl EditIndex {
             }
             ReplacedRecord::Pool(id, pool) => {
                 let tenant = || pool.spec.tenant.clone();
-                let roots = pool.blocks.iter().filter(|_| pool.parent.is_none());
-                let roots =
-                    roots.map(|it| ReplacedKey::Root(tenant(), pool.space.clone(), it.cidr));
+                let key = match pool.parent {
+                    None => ReplacedKey::Root,
+                    Some(_) => ReplacedKey::Child,
+                };
+                let cidrs =
+                    (pool.blocks.iter()).map(|it| key(tenant(), pool.space.clone(), it.cidr));
                 let name = ReplacedKey::PoolName(tenant(), pool.spec.name.clone());
-                roots.chain([ReplacedKey::Pool(*id), name]).collect()
+                cidrs.chain([ReplacedKey::Pool(*id), name]).collect()
             }
         };
         for key in keys {
             update(&mut self.replaced, (key, number), step);
         }
+    }
+
+    /// The first name after `after` that a replaced record of the tenant's pools has.
+    pub(crate) fn former_pool_name_after(
+        &self,
+        tenant: &Name,
+        after: Option<&Name>,
+    ) -> Option<&Name> {
+        let (name, number) = key_after_name(after);
+        let start = (ReplacedKey::PoolName(tenant.clone(), name), number);
+        match self.replaced.range(start..).next()? {
+            (ReplacedKey::PoolName(of, name), _) if of == tenant => Some(name),
+            _ => None,
+        }
+    }
+
+    /// Whether a replaced record of a child pool has a CIDR that sorts after `outer`, but not after `block`, as every
+    /// CIDR does that lies inside `outer` and contains `block`.
+    pub(crate) fn has_child_between(
+        &self,
+        tenant: &Name,
+        space: &Name,
+        outer: Prefix,
+        block: Prefix,
+    ) -> bool {
+        let key = |cidr| {
+            (
+                ReplacedKey::Child(tenant.clone(), space.clone(), cidr),
+                u64::MAX,
+            )
+        };
+        self.replaced.range(key(outer)..key(block)).next().is_some()
     }
 
     /// Iterates over the old records under `key` that were replaced after `revision`, oldest first.

@@ -7,8 +7,9 @@ use core::ops::Bound;
 use twox_hash::XxHash3_128;
 
 use crate::record::{EndedAllocation, EndedHolder, InternedStringId, Tenant};
+use crate::state::store::keys::key_after_name;
 use crate::state::store::tables::Tables;
-use crate::types::{Name, Owner, Prefix};
+use crate::types::{FreedBy, Name, Owner, Prefix};
 
 /// Indexes of the ended allocations in the history. Each entry has the record's sequence number, so the entries under
 /// one key are in the order in which the allocations ended.
@@ -24,12 +25,19 @@ pub(crate) struct EndedAllocationIndex {
     owners: BTreeSet<(u32, InternedStringId, u64)>,
     /// All ended allocations, as (pool name, pool's tenant, sequence number).
     pools: BTreeSet<(InternedStringId, InternedStringId, u64)>,
+    /// The allocations that a rename, handover or growth has replaced, by their claim's tenant and origin.
+    successions: BTreeSet<(OriginKey, u64)>,
+    /// The allocations that a rename has replaced, as (tenant, former name, sequence number).
+    renames: BTreeSet<(InternedStringId, Name, u64)>,
     /// The total bytes that the ended allocations count against the history's byte limit.
     pub(crate) bytes: u64,
 }
 
 /// The interned names of a pool's tenant and space.
 type TenantAndSpaceIds = (InternedStringId, InternedStringId);
+
+/// A claim's tenant, and the generation of its origin.
+type OriginKey = (InternedStringId, u64);
 
 /// The ID that sorts after those of all interned strings.
 const LAST_STRING_ID: InternedStringId = Some(NonZeroU32::MAX);
@@ -49,6 +57,18 @@ fn owner_hash(owner: &Owner) -> u32 {
 fn owner_entry(number: u64, ended: &EndedAllocation) -> Option<(u32, InternedStringId, u64)> {
     let owner = ended.optional_fields()?.owner.as_ref()?;
     Some((owner_hash(owner), ended.tenant, number))
+}
+
+fn succession_entry(number: u64, ended: &EndedAllocation) -> Option<(OriginKey, u64)> {
+    let is_replaced = matches!(
+        ended.freed?,
+        FreedBy::Growth | FreedBy::Handover | FreedBy::Rename
+    );
+    is_replaced.then(|| ((ended.tenant, ended.origin_generation()), number))
+}
+
+fn rename_entry(number: u64, ended: &EndedAllocation) -> Option<(InternedStringId, Name, u64)> {
+    (ended.freed? == FreedBy::Rename).then(|| (ended.tenant, ended.holder_name().clone(), number))
 }
 
 /// The sequence numbers that a set has under a key, for one tenant or, with `None`, for all tenants.
@@ -171,6 +191,40 @@ impl EndedAllocationIndex {
         numbers_of_overlapping_blocks(&self.cross_tenant, tenant, block)
     }
 
+    /// The sequence numbers, from `first` on, of a claim's allocations that a rename, handover or growth has replaced.
+    pub(crate) fn successions(
+        &self,
+        tenant: InternedStringId,
+        origin: u64,
+        first: u64,
+    ) -> impl DoubleEndedIterator<Item = u64> {
+        let key = (tenant, origin);
+        let found = self.successions.range((key, first)..=(key, u64::MAX));
+        found.map(|(_, number)| *number)
+    }
+
+    /// The first sequence number, from `first` on, of an allocation whose claim was renamed from `name`.
+    pub(crate) fn next_rename(
+        &self,
+        tenant: InternedStringId,
+        name: &Name,
+        first: u64,
+    ) -> Option<u64> {
+        let (of, former, number) = self.renames.range((tenant, name.clone(), first)..).next()?;
+        (*of == tenant && former == name).then_some(*number)
+    }
+
+    /// The first name after `after` from which one of the tenant's claims was renamed.
+    pub(crate) fn former_name_after(
+        &self,
+        tenant: InternedStringId,
+        after: Option<&Name>,
+    ) -> Option<&Name> {
+        let (name, number) = key_after_name(after);
+        let (of, former, _) = self.renames.range((tenant, name, number)..).next()?;
+        (*of == tenant).then_some(former)
+    }
+
     /// The ended allocation with a generation.
     pub(crate) fn find_by_generation<'t>(
         &self,
@@ -188,6 +242,8 @@ impl EndedAllocationIndex {
         }
         self.generations.insert(ended.generation, number);
         self.owners.extend(owner_entry(number, ended));
+        self.successions.extend(succession_entry(number, ended));
+        self.renames.extend(rename_entry(number, ended));
         self.pools.insert((ended.pool, ended.pool_tenant, number));
         let scope = (ended.pool_tenant, ended.space);
         if !ended.is_range_claim() {
@@ -209,6 +265,12 @@ impl EndedAllocationIndex {
         self.generations.remove(&ended.generation);
         if let Some(entry) = owner_entry(number, ended) {
             self.owners.remove(&entry);
+        }
+        if let Some(entry) = succession_entry(number, ended) {
+            self.successions.remove(&entry);
+        }
+        if let Some(entry) = rename_entry(number, ended) {
+            self.renames.remove(&entry);
         }
         self.pools.remove(&(ended.pool, ended.pool_tenant, number));
         let scope = (ended.pool_tenant, ended.space);

@@ -1,7 +1,7 @@
 //! Indexes for leases and grace periods: released blocks by their previous holder, and allocations by their next
 //! deadline.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::ordered_index::{IndexKey, OrderedIndex};
 use crate::record::{Allocation, AllocationId, PoolId, TenantId};
@@ -27,18 +27,39 @@ pub(crate) struct LifecycleIndex {
     pub(crate) by_pool_expiry: OrderedIndex,
     /// The number of blocks in a grace period whose claim had grown before its release.
     pub(crate) grown_grace_block_count: u64,
+    /// The allocations that began with a rename, move, handover or growth, by the revision of that change.
+    pub(crate) successors: BTreeSet<(u64, TenantId, AllocationId)>,
 }
+
 /// Maximum number of a holder's released blocks that a new claim examines when it looks for a block to get back. The
 /// most recently released are examined first.
 const GRACE_BLOCKS_EXAMINED_MAX: usize = 64;
 
+/// An allocation's entry in [`LifecycleIndex::successors`], if it has one.
+pub(crate) fn successor_entry(
+    id: AllocationId,
+    allocation: &Allocation,
+) -> Option<(u64, TenantId, AllocationId)> {
+    let claim = allocation.claim().filter(|_| allocation.is_successor())?;
+    Some((allocation.allocated_revision(), claim.tenant, id))
+}
+
 impl LifecycleIndex {
+    /// Whether a claim of one tenant, or of any, was last renamed, moved, handed over or grown after `revision`.
+    pub(crate) fn has_successor_after(&self, tenant: Option<TenantId>, revision: u64) -> bool {
+        let later = self.successors.range((revision.saturating_add(1), 0, 0)..);
+        later
+            .rev()
+            .any(|(_, of, _)| tenant.is_none_or(|tenant| tenant == *of))
+    }
+
     pub(crate) fn add(
         &mut self,
         tables: &Tables,
         id: AllocationId,
         allocation: &Allocation,
     ) -> Result<(), InconsistencyReason> {
+        self.successors.extend(successor_entry(id, allocation));
         if allocation.grace_period().is_some() {
             let added = self.grace_blocks.insert(
                 grace_block_holder_key(allocation),
@@ -74,6 +95,9 @@ impl LifecycleIndex {
     }
 
     pub(crate) fn remove(&mut self, id: AllocationId, allocation: &Allocation) {
+        if let Some(entry) = successor_entry(id, allocation) {
+            self.successors.remove(&entry);
+        }
         if allocation.grace_period().is_some() {
             let removed = [
                 self.grace_blocks

@@ -85,6 +85,8 @@ pub(crate) struct StateIndexes {
     pub(crate) cross_tenant: CrossTenantIndex,
     /// Pools by the attributes that selectors match.
     pub(crate) selectors: SelectorIndex,
+    /// The pools that a change of the plan has affected, by the revision of the last such change.
+    pub(crate) replanned_pools: BTreeSet<(u64, PoolId)>,
     /// Empty child pools by the time of their automatic deletion.
     pub(crate) empty_pools: BTreeSet<(u64, PoolId)>,
     /// Pools by the time at which their next former DHCP range is freed.
@@ -158,6 +160,9 @@ impl StateIndexes {
             return Err("two pools of a tenant have one name");
         }
         self.owners.pool_add(tables, id, pool)?;
+        if pool.replanned_revision > 0 {
+            self.replanned_pools.insert((pool.replanned_revision, id));
+        }
         let usage = self
             .tenant_usage_mut(pool.tenant)
             .ok_or("a pool has no tenant")?;
@@ -230,6 +235,7 @@ impl StateIndexes {
         let removed = self.pool_names.remove(pool_key(pool), id);
         assert!(removed, "a pool is indexed by its name");
         self.owners.pool_remove(id, pool);
+        self.replanned_pools.remove(&(pool.replanned_revision, id));
         self.aliases
             .add_or_remove_pool(id, pool, AddOrRemove::Remove);
         let usage = self

@@ -2,13 +2,19 @@
 //!
 //! A pool's record at a revision is the first record that was replaced afterwards, or else the current one.
 
+use alloc::collections::BTreeSet;
 use core::iter;
 
 use crate::record::{Pool, PoolId, Replaced};
 use crate::state::find::{pool_find, tenant_find_or_reject};
+use crate::state::space_moves::space_before_moves;
 use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
 use crate::types::{Name, Prefix};
+
+/// Maximum number of replaced records of one CIDR that are examined to find the pools that had it. Several pools have
+/// the same CIDR if a child pool covers a whole CIDR of its parent.
+const RECORDS_PER_CIDR_MAX: usize = 16;
 
 /// A pool's id and record at some revision.
 pub(super) type PoolAt<'s> = (PoolId, &'s Pool);
@@ -38,6 +44,15 @@ pub(super) fn pool_at(store: &Store, id: PoolId, revision: u64) -> Option<PoolAt
     // Check the pool's creation revision, because IDs are reused, so the record may belong to a pool that was created
     // later.
     found.filter(|(_, pool)| pool.created_revision <= revision)
+}
+
+/// The parent that a pool had at `revision`, as it was then.
+pub(super) fn parent_at(store: &Store, id: PoolId, revision: u64) -> Option<PoolAt<'_>> {
+    pool_at(
+        store,
+        pool_at(store, id, revision)?.1.parent_id()?,
+        revision,
+    )
 }
 
 pub(super) fn pool_named_at<'s>(
@@ -115,6 +130,47 @@ pub(super) fn pool_of_claim_at<'s>(
         }
     }
     pool_at(store, id, revision)
+}
+
+/// Returns the innermost pool that had a claim's or reservation's block at `revision`, given the pool that had it at
+/// the later revision `later`. Unlike [`pool_of_claim_at`], this takes the same time after any number of changes, but
+/// needs a history that reaches `revision`.
+pub(super) fn former_pool_of_block<'s>(
+    store: &'s Store,
+    ((id, pool), later): (PoolAt<'s>, u64),
+    block: Prefix,
+    revision: u64,
+) -> Option<PoolAt<'s>> {
+    if pool.replanned_revision <= revision {
+        return (pool.created_revision <= revision).then_some((id, pool));
+    }
+    let (tenant, since) = (
+        &pool.spec.tenant,
+        revision.saturating_add(1)..later.saturating_add(1),
+    );
+    let space = space_before_moves(store, since, tenant, block, pool.space.clone());
+    let with_cidr = |id| {
+        let (_, then) = pool_at(store, id, revision)?;
+        let cidr = then.block_containing(block)?.cidr;
+        ((&then.spec.tenant, &then.space) == (tenant, &space)).then_some(((id, then), cidr))
+    };
+    let mut ancestors = iter::successors(Some(id), |id| pool_at(store, *id, later)?.1.parent_id());
+    let around = ancestors.find_map(with_cidr);
+    // Any other pool that had the block has been replaced since. Look only for those inside the pool that was found.
+    let (outer, edits) = (around.map(|(_, cidr)| cidr), &store.index().edits);
+    let has_inner =
+        outer.is_some_and(|outer| edits.has_child_between(tenant, &space, outer, block));
+    let is_possible = |cidr: &Prefix| {
+        outer.is_none_or(|outer| outer == *cidr || (has_inner && outer.contains(*cidr)))
+    };
+    let keys = blocks_around(block).filter(is_possible).flat_map(|cidr| {
+        [ReplacedKey::Root, ReplacedKey::Child].map(|key| key(tenant.clone(), space.clone(), cidr))
+    });
+    let replaced =
+        keys.flat_map(|key| replaced_after(store, key, revision).take(RECORDS_PER_CIDR_MAX));
+    let ids: BTreeSet<PoolId> = replaced.filter_map(|it| Some(it.pool()?.0)).collect();
+    let pools = ids.into_iter().filter_map(with_cidr).chain(around);
+    pools.map(|(pool, _)| pool).max_by_key(|(_, it)| it.depth)
 }
 
 /// Returns a pool and its ancestors at `revision`. For a revision before [`values_known_from`], the ancestors have

@@ -1,0 +1,174 @@
+//! Decides what belongs to a listing, and at which revision its objects are ordered.
+//!
+//! 1. An object that exists during the whole listing appears exactly once. Its place is the key that it had at
+//!    [`Listing::order_revision`], and its values are the current ones.
+//! 2. The order revision follows the state's revision until an object of the tenant at the cursor changes its place.
+//!    Only from then on does the listing need the history, and only until the cursor leaves that tenant.
+//! 3. Objects that were created after the first page are skipped, so that a writer cannot keep a listing from ending.
+
+use core::cell::Cell;
+
+use crate::planted_bugs::{Bug, planted};
+use crate::record::{Allocation, Holder, Lifecycle, Pool};
+use crate::state::past_claims::{ClaimRecord, claim_at};
+use crate::state::recovery::restore_that_lost;
+use crate::state::store::Store;
+use crate::types::{EventId, Listing, PageError};
+
+/// One step of a listing, which reads a single state.
+#[derive(Debug)]
+pub(crate) struct ListStep<'s> {
+    pub(crate) store: &'s Store,
+    listing: Cell<Listing>,
+    is_expired: Cell<bool>,
+    /// The number of rows that the step has examined only because of writes during the listing.
+    skipped_count: Cell<usize>,
+}
+
+impl<'s> ListStep<'s> {
+    /// The first step of a listing.
+    pub(crate) fn first(store: &'s Store) -> Self {
+        let meta = store.meta();
+        let listing = Listing {
+            revision: meta.revision,
+            generation: meta.generation,
+            latest_revision: meta.revision,
+            order_revision: meta.revision,
+            next_ended: store.tables().ended.next_sequence_number(),
+        };
+        Self {
+            store,
+            listing: Cell::new(listing),
+            is_expired: Cell::new(false),
+            skipped_count: Cell::new(0),
+        }
+    }
+
+    /// The next step of `listing`, or the first step of a new one.
+    pub(crate) fn resume(store: &'s Store, listing: Option<Listing>) -> Result<Self, PageError> {
+        let step = Self::first(store);
+        let Some(listing) = listing.filter(|_| !planted(Bug::PagesIgnoreMoves)) else {
+            return Ok(step);
+        };
+        if restore_that_lost(store, listing.latest_revision).is_some() {
+            return Err(PageError::Expired);
+        }
+        let latest_revision = store.meta().revision;
+        if listing.latest_revision.max(listing.revision) > latest_revision {
+            return Err(PageError::NotReached);
+        }
+        step.listing.set(Listing {
+            latest_revision,
+            order_revision: listing.order_revision.min(latest_revision),
+            ..listing
+        });
+        Ok(step)
+    }
+
+    /// The listing as the next step needs it.
+    pub(crate) fn finish(&self) -> Result<Listing, PageError> {
+        if self.is_expired.get() {
+            return Err(PageError::Expired);
+        }
+        Ok(self.listing())
+    }
+
+    pub(crate) fn listing(&self) -> Listing {
+        self.listing.get()
+    }
+
+    pub(crate) fn set_next_ended(&self, next_ended: u64) {
+        self.listing.update(|it| Listing { next_ended, ..it });
+    }
+
+    /// Orders the rest of the listing by the current keys. That is right if no object has changed its place since the
+    /// order revision, or if the cursor has not yet entered the tenant of those objects.
+    pub(crate) fn use_current_order(&self) {
+        self.listing.update(|it| Listing {
+            order_revision: it.latest_revision,
+            ..it
+        });
+    }
+
+    /// Keeps the order revision, and returns it. The listing expires if the history no longer reaches it.
+    pub(crate) fn keep_order(&self) -> u64 {
+        let revision = self.listing().order_revision;
+        self.is_expired.set(!self.history_reaches(revision));
+        revision
+    }
+
+    fn history_reaches(&self, revision: u64) -> bool {
+        self.store.meta().dropped <= Some(EventId::end_of(revision))
+    }
+
+    pub(crate) fn skipped_count(&self) -> usize {
+        self.skipped_count.get()
+    }
+
+    /// Counts a row as skipped if `is_skipped`, and returns `is_skipped`.
+    pub(crate) fn skip_if(&self, is_skipped: bool) -> bool {
+        let skipped = usize::from(is_skipped);
+        self.skipped_count.update(|it| it.saturating_add(skipped));
+        is_skipped
+    }
+
+    /// Whether a generation was issued after the first page.
+    pub(crate) fn skips_generation(&self, generation: u64) -> bool {
+        self.skip_if(generation > self.listing().generation)
+    }
+
+    /// Whether a pool was created after the first page.
+    pub(crate) fn skips_pool(&self, pool: &Pool) -> bool {
+        self.skip_if(pool.created_revision > self.listing().revision)
+    }
+
+    /// Whether a pool was created empty after the first page, so that all of its allocations are newer too.
+    pub(crate) fn skips_content(&self, pool: &Pool) -> bool {
+        pool.replanned_revision == 0 && self.skips_pool(pool)
+    }
+
+    /// Whether a claim was created after the first page. A rename, move, handover or growth creates no claim, but a
+    /// return from the grace period does. If the history cannot tell, the claim is listed.
+    pub(crate) fn skips_claim(&self, allocation: &Allocation) -> bool {
+        let listing = self.listing();
+        let existed = || {
+            let record = ClaimRecord::live(allocation);
+            !self.history_reaches(listing.revision)
+                || record.is_some_and(|it| claim_at(self.store, it, listing.revision).is_some())
+        };
+        let is_later =
+            allocation.generation > listing.generation && !(allocation.is_successor() && existed());
+        self.skip_if(is_later)
+    }
+
+    /// Whether a block was allocated after the first page. A rename, handover, growth or return keeps the block, but a
+    /// move does not. If the history cannot tell, the block is listed.
+    pub(crate) fn skips_block(&self, allocation: &Allocation) -> bool {
+        let (store, listing) = (self.store, self.listing());
+        let is_later = match allocation.holder {
+            // A change of the plan creates a pool's reservations again.
+            Holder::Reservation { .. } => {
+                allocation.revision > listing.revision
+                    && store.pool(allocation.pool).replanned_revision <= listing.revision
+            }
+            Holder::Child { .. } => allocation.generation > listing.generation,
+            Holder::Claim(_) => {
+                allocation.generation > listing.generation && !self.may_continue_block(allocation)
+            }
+        };
+        self.skip_if(is_later)
+    }
+
+    /// Whether a claim's allocation, which began after the first page, may continue one that had its block before.
+    fn may_continue_block(&self, allocation: &Allocation) -> bool {
+        let origin = allocation
+            .lifecycle()
+            .and_then(Lifecycle::origin_generation);
+        let Some(origin) = origin else {
+            return allocation.returned;
+        };
+        let ended = &self.store.index().ended;
+        let first = ended.find_by_generation(self.store.tables(), origin);
+        origin <= self.listing().generation || first.is_none_or(|it| it.returned)
+    }
+}

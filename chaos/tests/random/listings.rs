@@ -1,0 +1,435 @@
+//! With random commands between its pages, a listing has each object exactly once that was in its list throughout.
+//!
+//! The model reads every list whole after each command, and follows the objects from one state to the next. The
+//! environment variables of `commands` apply here too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use allocator::access::{Bearer, PresentedCredential, TokenHash};
+use allocator::answer::Rejection;
+use allocator::command::{Command, Entry, Envelope, Position, Stamp};
+use allocator::filter::{AllocationFilter, ClaimFilter, PoolFilter};
+use allocator::history::{HistoryFilter, HoldingView};
+use allocator::listing::{Cursor, PageError};
+use allocator::name::Name;
+use allocator::prefix::{Family, Prefix};
+use allocator::settings::{SettingChange, SettingsEdit};
+use allocator::state::Lists;
+use allocator::view::{AllocationView, ClaimView, Page, Phase, PoolView};
+use allocator::{State, rules};
+use api::requests::{
+    ClaimCreate, ClaimHandover, ClaimMove, ClaimRename, Naming, PlanTarget, PoolInsert, PoolMerge,
+    PoolMove, PoolRename, PoolSplit,
+};
+use chaos::fuzz::commands::{GUEST_TENANT, OWNER_TENANT, random_command, setup_commands};
+use cluster_tests::quick_or_full;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use serde_json::json;
+
+use crate::commands::seed_range;
+
+const STEPS: u64 = 500;
+const LISTINGS_AT_ONCE: usize = 12;
+
+/// What identifies an item in one state.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Row {
+    /// The tenant, the creation time and the name.
+    Pool(Name, u64, Name),
+    /// The generation.
+    Claim(u64),
+    /// The generation and the block.
+    Block(u64, Prefix),
+    /// The generation.
+    Holding(u64),
+}
+
+/// Reads the next page of a listing with a limit. Returns its rows, and whether the listing has ended.
+type Reader = Box<dyn FnMut(&State, usize) -> Result<(Vec<Row>, bool), PageError>>;
+
+/// The choices that select a list and its filter.
+#[derive(Debug, Clone)]
+struct ListChoice {
+    kind: u8,
+    tenant: Option<Name>,
+    pool: Option<Name>,
+    within: Option<Prefix>,
+}
+
+/// A listing in progress. It knows each object by the row that the object had when it was created.
+struct OpenListing {
+    list: ListChoice,
+    reader: Reader,
+    throughout: BTreeSet<Row>,
+    listed: Vec<Row>,
+}
+
+#[derive(Default)]
+struct World {
+    state: State,
+    entries: u64,
+    /// The first row of each object that has had several.
+    first_rows: BTreeMap<Row, Row>,
+}
+
+#[test]
+fn a_listing_has_each_lasting_object_once_whatever_changes_between_its_pages() {
+    let counts = seed_range(quick_or_full(6, 60)).map(check_history);
+    assert!(counts.sum::<usize>() > 0, "no listing had an object");
+}
+
+/// Returns the number of objects that were checked. One history of six keeps few events, so that listings may expire.
+fn check_history(seed: u64) -> usize {
+    let (mut world, mut random) = (World::default(), StdRng::seed_from_u64(seed));
+    let family = if seed % 4 == 3 {
+        Family::IPv6
+    } else {
+        Family::IPv4
+    };
+    let versions =
+        (rules::FIRST + 1..=rules::NEWEST).map(|version| Command::ActivateVersion { version });
+    let retention = (seed % 6 == 5).then(|| {
+        Command::SettingsEdit(SettingsEdit {
+            events_max_age_seconds: SettingChange::To(60),
+            ..SettingsEdit::default()
+        })
+    });
+    for command in versions.chain(setup_commands(family)).chain(retention) {
+        world.apply(command);
+    }
+    let (mut open, mut checked) = (Vec::<OpenListing>::new(), 0);
+    for step in 0..STEPS {
+        let command = if random.random_ratio(1, 2) {
+            world.random_reordering(&mut random)
+        } else {
+            random_command(&mut random, family, &world.state)
+        };
+        if let Some(command) = command {
+            world.apply(command);
+        }
+        let is_new = open.len() < LISTINGS_AT_ONCE;
+        open.extend(is_new.then(|| world.open_random_listing(&mut random)));
+        open.retain_mut(|listing| {
+            let present = world.whole_list(&listing.list);
+            listing.throughout.retain(|row| present.contains(row));
+            if random.random_ratio(1, 2) {
+                return true;
+            }
+            let context = format!("IPAM_SEED={seed}, step {step}, {:?}", listing.list);
+            let (rows, is_done) = match (listing.reader)(&world.state, random.random_range(1..4)) {
+                Ok(page) => page,
+                Err(PageError::Rejected(_)) => return false,
+                Err(error) => {
+                    let is_compacted = world.state.history_reach().dropped.is_some();
+                    assert!(
+                        error == PageError::Expired && is_compacted,
+                        "{context}: {error:?}"
+                    );
+                    return false;
+                }
+            };
+            listing
+                .listed
+                .extend(rows.into_iter().map(|row| world.first_row(row)));
+            for row in listing.throughout.iter().filter(|_| is_done) {
+                let count = listing.listed.iter().filter(|it| *it == row).count();
+                assert_eq!(count, 1, "{context}: {row:?} in {:?}", listing.listed);
+                checked += 1;
+            }
+            !is_done
+        });
+    }
+    world.state.verify().expect("the indexes are consistent");
+    checked
+}
+
+impl World {
+    fn apply(&mut self, command: Command) {
+        let (claims, pools) = (self.all_claims(), self.all_pools());
+        let is_succession = matches!(
+            command,
+            Command::ClaimRename(_)
+                | Command::ClaimMove(_)
+                | Command::ClaimHandover(_)
+                | Command::ClaimGrow(_)
+        );
+        self.entries += 1;
+        let admin = self.state.credential_of(&Bearer::Token(TokenHash([1; 32])));
+        let commands = vec![Envelope {
+            credential: admin.map(|it| PresentedCredential::new(it.id)),
+            ..Envelope::of_node(command)
+        }];
+        let (index, mono_ms) = (self.entries, self.entries * 1_000);
+        let stamp = Stamp {
+            clock_term: 1,
+            clock_node: 1,
+            mono_ms,
+            wall_ms: Some(mono_ms),
+        };
+        self.state.apply(
+            Position {
+                term: 1,
+                node: 1,
+                index,
+            },
+            &Entry { stamp, commands },
+        );
+        self.follow_claims(&claims, is_succession);
+        self.follow_pools(&pools);
+    }
+
+    /// Links each new generation to the one that it continues, as a claim and as a block.
+    fn follow_claims(&mut self, before: &[ClaimView], is_succession: bool) {
+        let after = self.all_claims();
+        let is_in = |all: &[ClaimView], claim: &ClaimView, is_same_phase: bool| {
+            let mut same = all.iter().filter(|it| it.generation == claim.generation);
+            same.any(|it| !is_same_phase || it.phase == claim.phase)
+        };
+        for new in after.iter().filter(|it| !is_in(before, it, false)) {
+            for old in before.iter().filter(|it| !is_in(&after, it, true)) {
+                if is_succession {
+                    self.link(Row::Claim(old.generation), Row::Claim(new.generation));
+                }
+                if (is_succession || new.returned)
+                    && (old.block, &old.pool) == (new.block, &new.pool)
+                {
+                    self.link(
+                        Row::Block(old.generation, old.block),
+                        Row::Block(new.generation, new.block),
+                    );
+                }
+            }
+        }
+    }
+
+    /// Links a renamed pool to its former name.
+    fn follow_pools(&mut self, before: &[PoolView]) {
+        for new in self.all_pools() {
+            let is_same = |old: &&PoolView| {
+                (&old.spec.tenant, old.created_at_ms, &old.cidrs)
+                    == (&new.spec.tenant, new.created_at_ms, &new.cidrs)
+                    && new.spec.alias(&old.spec.name).is_some()
+            };
+            if let Some(old) = before.iter().find(is_same) {
+                self.link(pool_row(old), pool_row(&new));
+            }
+        }
+    }
+
+    fn link(&mut self, old: Row, new: Row) {
+        self.first_rows.insert(new, self.first_row(old));
+    }
+
+    fn first_row(&self, row: Row) -> Row {
+        self.first_rows.get(&row).cloned().unwrap_or(row)
+    }
+
+    fn all_claims(&self) -> Vec<ClaimView> {
+        let filters = [None, Some(Phase::Released)].map(|phase| ClaimFilter {
+            phase,
+            ..ClaimFilter::default()
+        });
+        let pages = filters.map(|it| self.state.claims_everywhere(&it, None, 2_000));
+        pages.into_iter().flat_map(|page| page.items).collect()
+    }
+
+    fn all_pools(&self) -> Vec<PoolView> {
+        let filter = PoolFilter::default();
+        self.state.pools_everywhere(&filter, None, 2_000).items
+    }
+
+    fn whole_list(&self, list: &ListChoice) -> BTreeSet<Row> {
+        let (mut reader, mut all) = (list.reader(), BTreeSet::new());
+        while let Ok((rows, is_done)) = reader(&self.state, 2_000) {
+            all.extend(rows.into_iter().map(|row| self.first_row(row)));
+            if is_done {
+                break;
+            }
+        }
+        all
+    }
+
+    fn open_random_listing(&self, random: &mut StdRng) -> OpenListing {
+        let pools = self.all_pools();
+        let tenant = *[None, Some(OWNER_TENANT), Some(GUEST_TENANT)]
+            .choose(random)
+            .expect("a choice");
+        let mut pool = || pools.choose(random).filter(|_| random.random_ratio(1, 4));
+        let (named, around) = (pool(), pool());
+        let list = ListChoice {
+            kind: random.random_range(0..6),
+            tenant: tenant.and_then(|it| Name::new(it).ok()),
+            pool: named.map(|it| it.spec.name.clone()),
+            within: around.map(|it| it.cidrs[0].cidr),
+        };
+        OpenListing {
+            reader: list.reader(),
+            throughout: self.whole_list(&list),
+            listed: Vec::new(),
+            list,
+        }
+    }
+
+    /// A command that adds a claim, or changes the place of a claim or pool.
+    fn random_reordering(&self, random: &mut StdRng) -> Option<Command> {
+        let (pools, claims) = (self.all_pools(), self.all_claims());
+        let (pool, other) = (pools.choose(random)?, &pools.choose(random)?.spec);
+        let name = format!(
+            "{}{}",
+            random.random_range('a'..='z'),
+            random.random_range(0..2)
+        );
+        let (tenant, cidr) = (&pool.spec.tenant, pool.cidrs[0].cidr);
+        let target = |pool| PlanTarget {
+            tenant: tenant.clone(),
+            pool,
+            dry_run: false,
+        };
+        let own = target(pool.spec.name.clone());
+        let body = |value: serde_json::Value| value.to_string().into_bytes();
+        let command = match random.random_range(0..16) {
+            0..=1 => PoolRename::parse(&body(json!({ "name": name })), own),
+            2 => PoolSplit::parse(&body(json!({ "prefixLength": cidr.length() + 1 })), own),
+            3 => PoolMerge::parse(&body(json!({ "pools": [other.name] })), own),
+            4 => PoolMove::parse(
+                &body(json!({ "parent": other.name, "resizeParents": true })),
+                own,
+            ),
+            5 => {
+                let half = Prefix::around(cidr.first(), cidr.length() + 1)?.to_string();
+                let insert = json!({ "cidrs": [half], "parent": pool.spec.name });
+                PoolInsert::parse(&body(insert), target(Name::new(&name).ok()?))
+            }
+            6..=9 => {
+                let from = json!({ "tenant": other.tenant, "name": other.name });
+                let claim =
+                    json!({ "name": name, "pool": from, "prefixLength": cidr.family().bits() });
+                let naming = Naming {
+                    idempotency_key: None,
+                    random: &|| 0,
+                };
+                ClaimCreate::parse(&body(claim), tenant, naming)
+            }
+            kind => {
+                let claim = claims.choose(random)?;
+                let (tenant, old, generation) =
+                    (&claim.spec.tenant, &claim.spec.name, claim.generation);
+                match kind {
+                    10 => ClaimHandover::parse(
+                        &body(json!({ "owner": name, "generation": generation })),
+                        tenant,
+                        old,
+                    ),
+                    11..=12 => ClaimMove::parse(
+                        &body(json!({ "pool": other.name, "generation": generation })),
+                        tenant,
+                        old,
+                    ),
+                    _ => ClaimRename::parse(
+                        &body(json!({ "name": name, "generation": generation })),
+                        tenant,
+                        old,
+                    ),
+                }
+            }
+        };
+        command.ok()
+    }
+}
+
+impl ListChoice {
+    fn reader(&self) -> Reader {
+        let Self {
+            kind,
+            tenant,
+            pool,
+            within,
+        } = self.clone();
+        let pools = PoolFilter {
+            parent: pool.clone(),
+            within,
+            ..PoolFilter::default()
+        };
+        let claims = ClaimFilter {
+            pool: pool.clone(),
+            within,
+            ..ClaimFilter::default()
+        };
+        let blocks = AllocationFilter {
+            pool: pool.clone(),
+            within,
+            ..AllocationFilter::default()
+        };
+        let history = HistoryFilter {
+            tenant: tenant.clone(),
+            pool,
+            cidr: within,
+            ..HistoryFilter::default()
+        };
+        let claim_row = |it: &ClaimView| Some(Row::Claim(it.generation));
+        let pool_row = |it: &PoolView| Some(pool_row(it));
+        // A pool's reservations have no generation by which the model could follow them.
+        let block_row = |it: &AllocationView| {
+            (it.claim.is_some() || it.child.is_some()).then_some(Row::Block(it.generation, it.cidr))
+        };
+        match (kind, tenant) {
+            (0, None) => reader(pool_row, move |lists, after, limit| {
+                Ok(lists.pools_everywhere(&pools, after, limit))
+            }),
+            (0, Some(tenant)) => reader(pool_row, move |lists, after, limit| {
+                lists.pools(&tenant, &pools, after, limit)
+            }),
+            (1 | 2, None) => reader(claim_row, move |lists, after, limit| {
+                Ok(lists.claims_everywhere(&claims, after, limit))
+            }),
+            (1, Some(tenant)) => reader(claim_row, move |lists, after, limit| {
+                lists.claims(&tenant, &claims, after, limit)
+            }),
+            // The Kubernetes API's list of claims.
+            (2, Some(tenant)) => reader(claim_row, move |lists, after, limit| {
+                let page = lists.allocations_by_claim(&tenant, &|_| true, None, after, limit)?;
+                let views = page.items.into_iter().map(|it| it.view);
+                let items = views.filter(|it| it.phase != Phase::Released).collect();
+                Ok(Page {
+                    items,
+                    next: page.next,
+                })
+            }),
+            (3 | 4, None) => reader(block_row, move |lists, after, limit| {
+                Ok(lists.allocations_everywhere(&blocks, after, limit))
+            }),
+            (3 | 4, Some(tenant)) => reader(block_row, move |lists, after, limit| {
+                lists.allocations(&tenant, &blocks, after, limit)
+            }),
+            _ => reader(
+                |it: &HoldingView| Some(Row::Holding(it.generation)),
+                move |lists, after, limit| Ok(lists.history(&history, after, limit)),
+            ),
+        }
+    }
+}
+
+fn reader<T: 'static, K: 'static>(
+    row_of: fn(&T) -> Option<Row>,
+    list: impl Fn(&Lists<'_>, Option<&K>, usize) -> Result<Page<T, K>, Rejection> + 'static,
+) -> Reader {
+    let mut cursor: Option<Cursor<K>> = None;
+    Box::new(move |state, limit| {
+        let page = state.page(cursor.as_ref(), |lists, after| list(lists, after, limit))?;
+        cursor = page.next;
+        Ok((
+            page.items.iter().filter_map(row_of).collect(),
+            cursor.is_none(),
+        ))
+    })
+}
+
+fn pool_row(pool: &PoolView) -> Row {
+    Row::Pool(
+        pool.spec.tenant.clone(),
+        pool.created_at_ms,
+        pool.spec.name.clone(),
+    )
+}

@@ -50,6 +50,19 @@ impl Watch {
         }
     }
 
+    /// Starts the watch after the event with this id, which [`Watch::last_event_id`] has returned.
+    #[must_use]
+    pub fn after_event(mut self, id: impl Into<String>) -> Self {
+        self.last_event_id = Some(id.into());
+        self
+    }
+
+    /// The id of the last event delivered. Resume from this id and not from the event's revision, because one revision
+    /// can have several events.
+    pub fn last_event_id(&self) -> Option<&str> {
+        self.last_event_id.as_deref()
+    }
+
     /// Waits for the next event or bookmark, for as long as some endpoint is available.
     ///
     /// # Errors

@@ -1,5 +1,7 @@
 //! Arguments of `history`, `claim log`, `pool log`, `archive`, `watch` and `cluster settings`.
 
+use std::num::ParseIntError;
+
 use std::path::PathBuf;
 
 use clap::Args;
@@ -63,9 +65,9 @@ pub(crate) struct WatchArguments {
     /// Include all tenants
     #[arg(long, short = 'A')]
     pub(crate) all_tenants: bool,
-    /// Start after this revision [default: only new events]
-    #[arg(long, value_name = "REVISION")]
-    pub(crate) from_revision: Option<u64>,
+    /// Start after this revision, or resume after the event with this id [default: only new events]
+    #[arg(long, value_parser = watch_start, value_name = "REVISION|ID")]
+    pub(crate) from_revision: Option<(u64, Option<u32>)>,
     /// Only events of this kind of object
     #[arg(long, value_enum)]
     pub(crate) kind: Option<WatchedKind>,
@@ -81,6 +83,14 @@ pub(crate) struct WatchArguments {
     /// Stop after this many events
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..), value_name = "COUNT")]
     pub(crate) count: Option<u64>,
+}
+
+/// Parses a revision, or an event's id: its revision, a dot and its position in that revision.
+fn watch_start(text: &str) -> Result<(u64, Option<u32>), ParseIntError> {
+    match text.split_once('.') {
+        None => Ok((text.parse()?, None)),
+        Some((revision, ordinal)) => Ok((revision.parse()?, Some(ordinal.parse()?))),
+    }
 }
 
 /// `cluster settings`

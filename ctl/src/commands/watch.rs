@@ -5,6 +5,7 @@ use ctl_core::args::{Format, filter, word};
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output::{self, printable, shown};
+use serde::Serialize;
 
 use crate::args::WatchArguments;
 
@@ -24,9 +25,11 @@ pub(super) async fn run_watch_command(
         ("owner", command.owner),
         ("labelSelector", command.selector),
     ]);
-    let mut watch = context
-        .client
-        .event_watch(tenant, &filter, command.from_revision);
+    let (revision, ordinal) = command.from_revision.unzip();
+    let mut watch = context.client.event_watch(tenant, &filter, revision);
+    if let Some((revision, ordinal)) = revision.zip(ordinal.flatten()) {
+        watch = watch.after_event(format!("{revision}.{ordinal}"));
+    }
     let format = context.output.format();
     if format == Format::Table || format == Format::Wide {
         output::write(&format_header_row(command.all_tenants))?;
@@ -38,21 +41,40 @@ pub(super) async fn run_watch_command(
             continue;
         }
         left = left.map(|left| left - 1);
-        if !output::write_next(&format_event(&event, format, command.all_tenants)?)? {
+        let (id, event) = (watch.last_event_id(), &event);
+        if !output::write_next(&format_event(
+            &PrintedEvent { id, event },
+            format,
+            command.all_tenants,
+        )?)? {
             return Ok(());
         }
     }
     Ok(())
 }
 
-fn format_event(event: &WatchEvent, format: Format, all_tenants: bool) -> Result<String, CliError> {
+/// An event with the id after which a watch resumes.
+#[derive(Serialize)]
+struct PrintedEvent<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<&'a str>,
+    #[serde(flatten)]
+    event: &'a WatchEvent,
+}
+
+fn format_event(
+    printed: &PrintedEvent<'_>,
+    format: Format,
+    all_tenants: bool,
+) -> Result<String, CliError> {
+    let event = printed.event;
     let unwritable = |what: String| CliError::File(format!("cannot write an event: {what}"));
     Ok(match format {
         Format::Json => {
-            serde_json::to_string(event).map_err(|error| unwritable(error.to_string()))? + "\n"
+            serde_json::to_string(printed).map_err(|error| unwritable(error.to_string()))? + "\n"
         }
         Format::Yaml => {
-            let document = output::yaml(event)?;
+            let document = output::yaml(printed)?;
             format!("---\n{document}")
         }
         Format::Name => format!("{}\n", printable(&EventLine::from_event(event).name)),
@@ -182,6 +204,10 @@ mod tests {
             AT                         REVISION    EVENT           NAME                       BLOCK                POOL           OWNER
             2026-03-01T12:00:00.000Z   9           allocated       web-1                      10.0.0.7/32          p              node-7/eth0
         "#]].assert_eq(&lines.concat());
+        let deleted = PrintedEvent {
+            id: None,
+            event: &deleted,
+        };
         assert_eq!(format_event(&deleted, Format::Name, true).unwrap(), "p\n");
         let one = format_event(&deleted, Format::Json, false).unwrap();
         assert_eq!(one.lines().count(), 1);

@@ -1,10 +1,14 @@
 //! Filters a list, and reads it page by page.
 
+use api::problem::Code;
 use api::requests::query::LIMIT_MAX;
 use api::views::List;
 
 use crate::request::Request;
 use crate::{Answer, Error};
+
+/// How often a pager begins an expired listing again before it returns the error.
+const RESTARTS_MAX: u32 = 20;
 
 /// Filters and pagination for a list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -53,12 +57,17 @@ impl Filter {
 /// [`pool_list`](crate::Client::pool_list) have examples.
 ///
 /// Each page is a call of its own, with the client's deadline and consistency. So the pages may show different
-/// revisions.
+/// revisions, but an object that exists during the whole listing appears exactly once. If the server can no longer
+/// ensure that, the listing *expires* with 410 `compacted`. [`Pager::collect`] then begins again.
 #[derive(Debug, Clone)]
 pub struct Pager {
     filter: Filter,
     next_page_token: Option<String>,
     is_done: bool,
+    restarts_left: u32,
+    has_restarted: bool,
+    /// The revision of the last page.
+    revision: u64,
 }
 
 impl Pager {
@@ -66,6 +75,14 @@ impl Pager {
     pub fn new(mut filter: Filter) -> Self {
         filter.limit.get_or_insert(LIMIT_MAX);
         Self {
+            // The caller has the pages before its token, so a pager cannot begin such a listing again.
+            restarts_left: if filter.page_token.is_none() {
+                RESTARTS_MAX
+            } else {
+                0
+            },
+            has_restarted: false,
+            revision: 0,
             next_page_token: filter.page_token.take(),
             filter,
             is_done: false,
@@ -90,28 +107,83 @@ impl Pager {
         &'a mut self,
         list: impl FnOnce(&'a Filter) -> F,
     ) -> Result<Option<List<T>>, Error> {
-        if self.is_done {
-            return Ok(None);
-        }
-        self.filter.page_token.clone_from(&self.next_page_token);
-        let page = list(&self.filter).await?.body;
-        self.next_page_token.clone_from(&page.next_page_token);
-        self.is_done = page.next_page_token.is_none();
-        Ok(Some(page))
+        self.read_page(list, false).await
     }
 
-    /// Reads the items of all remaining pages with `list`.
+    /// Like [`Pager::next`], but if the listing has expired, returns an empty page and begins again at the first page.
+    /// The caller must check [`Pager::has_restarted`], because it will get the earlier items again.
+    ///
+    /// # Errors
+    /// Any other error that `list` returns, or the expiry if it keeps recurring.
+    pub async fn next_or_restart<'a, T, F: Future<Output = Result<Answer<List<T>>, Error>>>(
+        &'a mut self,
+        list: impl FnOnce(&'a Filter) -> F,
+    ) -> Result<Option<List<T>>, Error> {
+        self.read_page(list, true).await
+    }
+
+    /// Whether the last call of [`Pager::next_or_restart`] has begun the listing again.
+    pub fn has_restarted(&self) -> bool {
+        self.has_restarted
+    }
+
+    /// Reads the items of all remaining pages with `list`. If the listing expires, reads all of its pages again.
     ///
     /// # Errors
     /// The first error that `list` returns.
     pub async fn collect<T, F: Future<Output = Result<Answer<List<T>>, Error>>>(
+        self,
+        list: impl FnMut(Filter) -> F,
+    ) -> Result<Vec<T>, Error> {
+        self.filter_map(list, Some).await
+    }
+
+    /// Like [`Pager::collect`], but keeps only what `keep` returns for each item.
+    ///
+    /// # Errors
+    /// The first error that `list` returns.
+    pub async fn filter_map<T, U, F: Future<Output = Result<Answer<List<T>>, Error>>>(
         mut self,
         mut list: impl FnMut(Filter) -> F,
-    ) -> Result<Vec<T>, Error> {
+        mut keep: impl FnMut(T) -> Option<U>,
+    ) -> Result<Vec<U>, Error> {
         let mut items = Vec::new();
-        while let Some(page) = self.next(|filter| list(filter.clone())).await? {
-            items.extend(page.items);
+        while let Some(page) = self.next_or_restart(|filter| list(filter.clone())).await? {
+            if self.has_restarted {
+                items.clear();
+            }
+            items.extend(page.items.into_iter().filter_map(&mut keep));
         }
         Ok(items)
+    }
+
+    async fn read_page<'a, T, F: Future<Output = Result<Answer<List<T>>, Error>>>(
+        &'a mut self,
+        list: impl FnOnce(&'a Filter) -> F,
+        may_restart: bool,
+    ) -> Result<Option<List<T>>, Error> {
+        self.has_restarted = false;
+        if self.is_done {
+            return Ok(None);
+        }
+        self.filter.page_token.clone_from(&self.next_page_token);
+        let may_restart = may_restart && self.restarts_left > 0;
+        let page = match list(&self.filter).await {
+            Err(Error::Refused(problem))
+                if may_restart && problem.known_code() == Some(Code::Compacted) =>
+            {
+                (self.restarts_left, self.has_restarted) = (self.restarts_left - 1, true);
+                List {
+                    items: Vec::new(),
+                    next_page_token: None,
+                    revision: self.revision,
+                }
+            }
+            answer => answer?.body,
+        };
+        self.revision = page.revision;
+        self.next_page_token.clone_from(&page.next_page_token);
+        self.is_done = page.next_page_token.is_none() && !self.has_restarted;
+        Ok(Some(page))
     }
 }

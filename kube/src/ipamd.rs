@@ -123,12 +123,10 @@ pub(crate) async fn list_node_blocks(
     tenant: &Name,
     filter: Filter,
 ) -> Result<Vec<Pool>> {
-    let (mut pools, mut pager) = (Vec::new(), Pager::new(filter));
-    while let Some(page) = pager.next(|it| client.pool_list(tenant, it)).await? {
-        let is_block = |pool: &Pool| pool.owner.is_some() && pool.keep_empty_seconds.is_some();
-        pools.extend(page.items.into_iter().filter(is_block));
-    }
-    Ok(pools)
+    let list = |filter| async move { client.pool_list(tenant, &filter).await };
+    let block =
+        |pool: Pool| (pool.owner.is_some() && pool.keep_empty_seconds.is_some()).then_some(pool);
+    Ok(Pager::new(filter).filter_map(list, block).await?)
 }
 
 /// Lists the claims that match `filter`, and maps each with `keep`. Drops the claims for which `keep` returns `None`.
@@ -138,9 +136,6 @@ pub(crate) async fn list_claims<T>(
     filter: Filter,
     keep: impl Fn(Claim) -> Option<T>,
 ) -> Result<Vec<T>> {
-    let (mut claims, mut pager) = (Vec::new(), Pager::new(filter));
-    while let Some(page) = pager.next(|it| client.claim_list(tenant, it)).await? {
-        claims.extend(page.items.into_iter().filter_map(&keep));
-    }
-    Ok(claims)
+    let list = |filter| async move { client.claim_list(tenant, &filter).await };
+    Ok(Pager::new(filter).filter_map(list, keep).await?)
 }

@@ -53,11 +53,9 @@ impl Client {
     /// # async fn example(client: client::Client, tenant: Name) -> Result<(), Box<dyn std::error::Error>> {
     /// use client::{Filter, Pager};
     ///
-    /// let mut pager = Pager::new(Filter::new().by("pool", "eu-west"));
-    /// while let Some(page) = pager.next(|filter| client.claim_list(&tenant, filter)).await? {
-    ///     for claim in page.items {
-    ///         println!("{} has {}", claim.name, claim.status.allocated_cidr);
-    ///     }
+    /// let pager = Pager::new(Filter::new().by("pool", "eu-west"));
+    /// for claim in pager.collect(async |filter| client.claim_list(&tenant, &filter).await).await? {
+    ///     println!("{} has {}", claim.name, claim.status.allocated_cidr);
     /// }
     /// # Ok(()) }
     /// ```

@@ -52,9 +52,12 @@ impl Client {
     ) -> Result<Vec<String>, Error> {
         let (mut others, mut pager) = (Vec::new(), Pager::new(Filter::new()));
         while let Some(page) = pager
-            .next(|it| self.object_search(Some(tenant), value, it))
+            .next_or_restart(|it| self.object_search(Some(tenant), value, it))
             .await?
         {
+            if pager.has_restarted() {
+                others.clear();
+            }
             for hit in page.items {
                 let subnet = claim.status.subnet.0;
                 if hit.kind == FoundKind::Claim

@@ -55,3 +55,16 @@ async fn pager_repeats_a_failed_page_and_sends_nothing_after_the_last() {
         .map(|(limit, token)| format!("GET /v1/tenants?limit={limit}&pageToken={token}"));
     assert_eq!(node.request_lines(), expected);
 }
+
+#[tokio::test]
+async fn pager_collects_an_expired_listing_again_from_its_first_page() {
+    let expired = MockResponse::Problem(Problem::listing_expired());
+    let again = [page(&["b"], Some("y")), page(&["z"], None)];
+    let node = MockNode::start([page(&["a"], Some("x")), expired].into_iter().chain(again)).await;
+    let client = new_test_client(&[&node.url]);
+    let list = async |it| client.tenant_list(&it).await;
+    let tenants = Pager::new(Filter::new()).collect(list).await.unwrap();
+    let names: Vec<_> = tenants.iter().map(|it| it.name.as_str()).collect();
+    assert_eq!(names, ["b", "z"]);
+    assert_eq!(node.request_lines()[2], "GET /v1/tenants?limit=1000");
+}

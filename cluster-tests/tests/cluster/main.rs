@@ -28,6 +28,7 @@ mod import_export;
 mod ipamctl_help;
 mod issuers;
 mod kubeslice;
+mod listings;
 mod marks;
 mod members;
 mod memory;

@@ -112,11 +112,13 @@ impl Archiver<'_> {
         Ok(())
     }
 
-    /// Archives the events up to the present revision, and returns the last page without its events.
+    /// Archives the events up to the revision of the call, and returns the last page without its events.
     async fn catch_up(&mut self) -> Result<EventPage, CliError> {
         let mut after = self.writer.checkpoint.last_event_id();
+        let mut goal = None;
         loop {
             let mut page = self.fetch_event_page(after).await?;
+            let (revision, began) = *goal.get_or_insert((page.revision, page.now));
             if let Some(warning) = page.warning.as_ref().filter(|_| self.warning.is_none()) {
                 output::note(&format!("warning: {warning}"));
             }
@@ -127,6 +129,12 @@ impl Archiver<'_> {
                 return Ok(page);
             }
             after = self.writer.checkpoint.last_event_id();
+            // Do not wait for a last page, because the cluster may record events faster than they are archived.
+            let is_present = self.writer.checkpoint.cluster_ids.last() == Some(&page.cluster_id);
+            if is_present && after.revision > revision {
+                self.writer.checkpoint.until = Some(began);
+                return Ok(page);
+            }
         }
     }
 
@@ -278,7 +286,7 @@ impl Archiver<'_> {
     }
 
     /// Writes a snapshot of all current allocations to the archive. Stops early if a new gap in the events occurs
-    /// meanwhile.
+    /// meanwhile, or if the listing expires.
     async fn write_snapshot(&mut self, mut page: EventPage) -> Result<EventPage, CliError> {
         let cluster_id = page.cluster_id;
         self.writer.append(
@@ -287,11 +295,14 @@ impl Archiver<'_> {
         )?;
         let (begin_seq, gaps) = (self.writer.checkpoint.seq, self.summary.gaps.len());
         let mut pager = Pager::new(Filter::new());
-        while let Some(rows) = pager.next(|it| self.client.history_list(None, it)).await? {
+        while let Some(rows) = pager
+            .next_or_restart(|it| self.client.history_list(None, it))
+            .await?
+        {
             // Archive the pending events before the snapshot rows, so that every change that a row shows precedes the
             // row. A reader can then conclude that an allocation with a row and no event did not change.
             page = self.catch_up().await?;
-            if self.summary.gaps.len() > gaps {
+            if self.summary.gaps.len() > gaps || pager.has_restarted() {
                 return Ok(page);
             }
             let held = rows

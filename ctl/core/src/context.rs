@@ -104,7 +104,10 @@ pub async fn collect<T, F: Future<Output = Result<Answer<List<T>>, Error>>>(
     let (mut items, mut revision) = (Vec::new(), None);
     let mut wanted = limit.unwrap_or(u64::MAX);
     let mut pager = Pager::new(filter.limit(wanted.min(LIMIT_MAX)));
-    while let Some(list) = pager.next(|it| page(it.clone())).await? {
+    while let Some(list) = pager.next_or_restart(|it| page(it.clone())).await? {
+        if pager.has_restarted() {
+            (items, wanted) = (Vec::new(), limit.unwrap_or(u64::MAX));
+        }
         wanted = wanted.saturating_sub(list.items.len() as u64);
         items.extend(list.items);
         revision = Some(list.revision);

@@ -220,8 +220,9 @@ impl InventoryMirror {
         self.inventory.hosts.clear();
         self.inventory.claimed.clear();
         let mut pager = Pager::new(Filter::new());
+        // A restart needs no care, because the watch from `revision` corrects every entry that has changed since.
         while let Some(page) = pager
-            .next(|it| self.client.claim_list(&self.tenant, it))
+            .next_or_restart(|it| self.client.claim_list(&self.tenant, it))
             .await?
         {
             let hosts = page.items.iter().filter_map(InventoryHost::new);

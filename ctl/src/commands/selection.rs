@@ -1,6 +1,7 @@
 //! Selects claims by label for `claim edit` and `claim release`, and sums up what failed.
 
 use api::plural::counted;
+use api::views::Claim;
 use client::{Filter, Pager};
 use ctl_core::args::ConfirmFlags;
 use ctl_core::context::Context;
@@ -26,15 +27,16 @@ pub(super) async fn select_and_confirm(
     flags: ConfirmFlags,
 ) -> Result<Vec<SelectedClaim>, CliError> {
     let (client, tenant) = (&context.client, context.tenant()?);
-    let mut pager = Pager::new(Filter::new().by("labelSelector", selector));
-    let mut claims = Vec::new();
-    while let Some(page) = pager.next(|it| client.claim_list(tenant, it)).await? {
-        claims.extend(page.items.into_iter().map(|claim| SelectedClaim {
+    let select = |claim: Claim| {
+        Some(SelectedClaim {
             name: claim.name,
             generation: claim.status.generation,
             revision: claim.status.revision,
-        }));
-    }
+        })
+    };
+    let list = |filter| async move { client.claim_list(tenant, &filter).await };
+    let pager = Pager::new(Filter::new().by("labelSelector", selector));
+    let claims = pager.filter_map(list, select).await?;
     if !claims.is_empty() {
         let count = claims.len().to_string();
         let what = format!("{} will be {done}", counted(&count, "claim"));

@@ -318,12 +318,25 @@ pub(crate) async fn list_all_pages(
     let (client, mut pager, mut items) = (session.client()?, Pager::new(filter), Vec::new());
     while !pager.is_done() {
         let page = match listing {
-            Listing::Pools => json_items(pager.next(|it| client.pool_list(tenant, it)).await),
-            Listing::Claims => json_items(pager.next(|it| client.claim_list(tenant, it)).await),
-            Listing::History => {
-                json_items(pager.next(|it| client.history_list(Some(tenant), it)).await)
-            }
+            Listing::Pools => json_items(
+                pager
+                    .next_or_restart(|it| client.pool_list(tenant, it))
+                    .await,
+            ),
+            Listing::Claims => json_items(
+                pager
+                    .next_or_restart(|it| client.claim_list(tenant, it))
+                    .await,
+            ),
+            Listing::History => json_items(
+                pager
+                    .next_or_restart(|it| client.history_list(Some(tenant), it))
+                    .await,
+            ),
         };
+        if pager.has_restarted() {
+            items.clear();
+        }
         items.extend(session.record_reachability(page)?);
     }
     Ok(items)

@@ -9,7 +9,7 @@
 import { count } from "../lib/format.js";
 import * as ip from "../lib/ip.js";
 import { rangeOfBlock, rangeText } from "../lib/range.js";
-import { get, list, problemOf, tenantPath } from "../state/api.js";
+import { get, list, problemOf, tenantPath, withRestarts } from "../state/api.js";
 
 /**
  * @typedef {object} Snapshot A claim at one revision. It is never modified, so a write that names its revision is refused if the
@@ -152,7 +152,9 @@ export function claimRows(tenant, pool, ranges) {
     return rows.map(await readAll(filters));
   }
 
-  return { load, complete, readAll, matching };
+  /** @type {typeof matching} */
+  const allMatching = (filters, limit) => withRestarts(() => matching(filters, limit));
+  return { load, complete, readAll, matching: allMatching };
 }
 
 /**

@@ -153,7 +153,32 @@ export async function get(path, query) {
  * @param {(count: number) => void} [onProgress] Gets the number of items so far, before each further request.
  * @returns {Promise<Page<any>>}
  */
-export async function list(path, query, limit, onProgress) {
+export function list(path, query, limit, onProgress) {
+  const read = () => readPages(path, query, limit, onProgress);
+  return query.pageToken ? read() : withRestarts(read);
+}
+
+/** How often a listing that has expired begins again. */
+const LIST_RESTARTS_MAX = 20;
+
+/**
+ * Runs `read`, which reads a list from its first page, and runs it again if a page token expires.
+ * @template T
+ * @param {() => Promise<T>} read
+ * @returns {Promise<T>}
+ */
+export async function withRestarts(read) {
+  for (let restarts = 0; ; restarts++) {
+    try {
+      return await read();
+    } catch (error) {
+      if (restarts === LIST_RESTARTS_MAX || !(error instanceof ApiError) || error.problem.status !== 410) throw error;
+    }
+  }
+}
+
+/** @type {typeof list} */
+async function readPages(path, query, limit, onProgress) {
   const items = [];
   let pageToken = query.pageToken;
   for (;;) {

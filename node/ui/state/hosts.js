@@ -6,7 +6,7 @@
 import { count } from "../lib/format.js";
 import { splitLabels } from "../lib/host.js";
 import * as ip from "../lib/ip.js";
-import { get, tenantPath } from "./api.js";
+import { get, tenantPath, withRestarts } from "./api.js";
 import { pools } from "./pools.js";
 
 /** @typedef {Claim & ReturnType<typeof splitLabels> & {block: Prefix, poolName: string}} Host */
@@ -27,7 +27,12 @@ const TOO_MANY = `Only ${count(HOSTS_MAX)} hosts are read. Choose a smaller site
  * @param {(count: number) => void} [onProgress] Gets the number of hosts read so far, before each request.
  * @returns {Promise<Reading>}
  */
-export async function readHosts(tenant, tops, onProgress) {
+export function readHosts(tenant, tops, onProgress) {
+  return withRestarts(() => readHostPages(tenant, tops, onProgress));
+}
+
+/** @type {typeof readHosts} */
+async function readHostPages(tenant, tops, onProgress) {
   const queries = tops?.flatMap(({ status }) => status.allocatedCIDRs.map((within) => ({ within, space: status.space }))) ?? [{}];
   /** @type {Host[]} */
   const hosts = [];

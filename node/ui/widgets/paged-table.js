@@ -8,8 +8,8 @@ import { download, record } from "../lib/csv.js";
 import { h, patch } from "../lib/dom.js";
 import { plural } from "../lib/format.js";
 import { sequence } from "../lib/tasks.js";
-import { isTemporary, problemOf } from "../state/api.js";
-import { hrefWith } from "../state/route.js";
+import { isTemporary, problemOf, withRestarts } from "../state/api.js";
+import { hrefWith, replace } from "../state/route.js";
 import { filterForm } from "./filter-form.js";
 import { notice, syncCheckboxes, table, toast } from "./parts.js";
 
@@ -52,24 +52,29 @@ export function pagedTable(spec) {
   /** Draws the rows that are on screen again. */
   let redraw = () => {};
 
-  async function saveCsv() {
-    const wanted = form.values();
+  /** @param {Params} wanted */
+  async function downloadCsv(wanted) {
     const columns = spec.csv?.() ?? {};
     const parts = [new Blob([record(Object.keys(columns))])];
+    const withDetails = await spec.prepareDownload?.(wanted);
+    let rows = 0;
+    let page;
+    do {
+      page = await spec.load(wanted, page?.nextPageToken, 1000);
+      const items = withDetails ? page.items.map(withDetails) : page.items;
+      parts.push(new Blob(items.map((row) => record(Object.values(columns).map((cell) => cell(row))))));
+      rows += page.items.length;
+      save.textContent = `${plural(rows, "row")}…`;
+    } while (page.nextPageToken);
+    download(`${spec.file}.csv`, parts);
+    toast(`Exported ${plural(rows, "row")}. ${page.note ?? ""}`);
+  }
+
+  async function saveCsv() {
+    const wanted = form.values();
     save.disabled = true;
     try {
-      const withDetails = await spec.prepareDownload?.(wanted);
-      let rows = 0;
-      let page;
-      do {
-        page = await spec.load(wanted, page?.nextPageToken, 1000);
-        const items = withDetails ? page.items.map(withDetails) : page.items;
-        parts.push(new Blob(items.map((row) => record(Object.values(columns).map((cell) => cell(row))))));
-        rows += page.items.length;
-        save.textContent = `${plural(rows, "row")}…`;
-      } while (page.nextPageToken);
-      download(`${spec.file}.csv`, parts);
-      toast(`Exported ${plural(rows, "row")}. ${page.note ?? ""}`);
+      await withRestarts(() => downloadCsv(wanted));
     } catch (error) {
       toast(`The export failed. ${problemOf(error).detail}`);
     }
@@ -94,6 +99,11 @@ export function pagedTable(spec) {
       const problem = problemOf(error);
       if (isTemporary(problem)) throw error;
       if (!isLatest()) return;
+      if (problem.status === 410 && params.page) {
+        toast("The list has changed too much to continue, so it begins again.");
+        replace(hrefWith({ page: undefined }));
+        return;
+      }
       redraw = () => {};
       spec.toolbar?.toggleAttribute("hidden", true);
       patch(body, h("p", { class: "callout bad", role: "alert" }, problem.detail));

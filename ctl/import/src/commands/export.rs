@@ -4,8 +4,8 @@ use std::io::{self, IsTerminal, Write};
 
 use api::plural::counted;
 use api::scalar::Time;
-use api::views::{Claim, List, Pool};
-use client::{Answer, Error, Filter, Pager};
+use api::views::{List, Pool};
+use client::{Error, Filter, Pager};
 use ctl_core::args::Format;
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
@@ -17,7 +17,8 @@ use serde_json::Value;
 use tokio::sync::mpsc::{Sender, channel};
 use tokio::task::spawn_blocking;
 
-use super::export_claims::OtherTenantUsage;
+use super::export_claims::ClaimExport;
+use super::export_lists::{SentRows, list_all, list_whole_plan};
 use crate::args::{Export, ExportFormat, Exported};
 use crate::facts::origin::ExportStamp;
 use crate::text::columns::{
@@ -140,55 +141,46 @@ impl ExportPageSender<'_> {
         let filter = export.narrow.filter(by_pool);
         match export.what {
             Exported::Allocations => {
-                self.send_all_pages(filter, async |it| client.allocation_list(tenant, it).await)
-                    .await
+                let (mut pager, mut sent) = (Pager::new(filter), SentRows::default());
+                while !self.to.is_closed()
+                    && let Some(mut page) = pager
+                        .next_or_restart(|it| client.allocation_list(tenant, it))
+                        .await?
+                {
+                    sent.begin_pass_if(pager.has_restarted());
+                    page.items.retain(|it| sent.add_allocation(it));
+                    self.send_page(page).await;
+                }
             }
             Exported::Pools => {
-                self.send_all_pages(filter, async |it| client.pool_list(tenant, it).await)
-                    .await
+                self.send_page(list_whole_plan(client, tenant, filter).await?)
+                    .await;
             }
             Exported::Classes => {
-                self.send_all_pages(filter, async |it| client.class_list(tenant, it).await)
-                    .await
+                let list = |filter| async move { client.class_list(tenant, &filter).await };
+                self.send_page(list_all(filter, list).await?).await;
             }
             Exported::Claims => {
-                let mut others = OtherTenantUsage::default();
-                for filter in [filter.clone(), filter.by("phase", "Released")] {
-                    let page = async |filter: &Filter| {
-                        let answer: Answer<List<Claim>> = client.claim_list(tenant, filter).await?;
-                        others.count_own_claims(&answer.body.items);
-                        Ok(answer)
-                    };
-                    self.send_all_pages(filter, page).await?;
+                let mut claims = ClaimExport::new(client, tenant, export, filter);
+                while !self.to.is_closed()
+                    && let Some(page) = claims.next_page().await?
+                {
+                    self.send_page(page).await;
                 }
-                if !self.to.is_closed() {
-                    let rows = others
-                        .export_as_reservations(client, tenant, export)
-                        .await?;
-                    if !rows.is_empty() {
-                        self.send(rows).await;
-                    }
+                let reservations = claims.into_reservations();
+                if !reservations.is_empty() {
+                    self.send(reservations).await;
                 }
-                Ok(())
-            }
-        }
-    }
-
-    async fn send_all_pages<T: Serialize + Send + 'static>(
-        &mut self,
-        filter: Filter,
-        mut page: impl AsyncFnMut(&Filter) -> Result<Answer<List<T>>, Error>,
-    ) -> Result<(), CliError> {
-        let mut pager = Pager::new(filter);
-        while !self.to.is_closed()
-            && let Some(list) = pager.next(|it| page(it)).await?
-        {
-            self.stamp.revision = self.stamp.revision.min(list.revision);
-            if !list.items.is_empty() {
-                self.send(list.items).await;
             }
         }
         Ok(())
+    }
+
+    async fn send_page<T: Serialize + Send + 'static>(&mut self, page: List<T>) {
+        self.stamp.revision = self.stamp.revision.min(page.revision);
+        if !page.items.is_empty() {
+            self.send(page.items).await;
+        }
     }
 
     async fn send<T: Serialize + Send + 'static>(&mut self, items: Vec<T>) {

@@ -3,6 +3,7 @@
 pub(crate) mod compare;
 pub(crate) mod export;
 mod export_claims;
+mod export_lists;
 pub(crate) mod import;
 mod input;
 pub(crate) mod offline;

@@ -244,7 +244,11 @@ impl Inventory {
         is_wanted: impl Fn(Prefix) -> bool,
     ) -> Result<(), CliError> {
         let mut pager = Pager::new(filter);
-        while let Some(page) = pager.next(|it| client.claim_list(tenant, it)).await? {
+        // After a restart, each claim replaces its earlier entry.
+        while let Some(page) = pager
+            .next_or_restart(|it| client.claim_list(tenant, it))
+            .await?
+        {
             for claim in page
                 .items
                 .iter()
@@ -326,6 +330,7 @@ pub(crate) async fn fetch_allocations_without_claim(
     Ok(others)
 }
 
+/// Calls `each` for every allocation, and again for some of them if the listing has to begin again.
 async fn for_each_allocation(
     client: &Client,
     tenant: &Name,
@@ -333,7 +338,10 @@ async fn for_each_allocation(
     mut each: impl FnMut(&Allocation),
 ) -> Result<(), client::Error> {
     let mut pager = Pager::new(filter);
-    while let Some(page) = pager.next(|it| client.allocation_list(tenant, it)).await? {
+    while let Some(page) = pager
+        .next_or_restart(|it| client.allocation_list(tenant, it))
+        .await?
+    {
         page.items.iter().for_each(&mut each);
     }
     Ok(())

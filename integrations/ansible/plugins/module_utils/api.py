@@ -21,6 +21,8 @@ Document = dict[str, Any]
 RETRY_CODES = {"no_leader", "stale", "stopping", "too_busy", "request_timeout", "outcome_unknown", "internal_error"}
 CONNECT_SECONDS = 2
 ATTEMPT_SECONDS = 6
+# How often a listing that has expired (410) begins again.
+LIST_RESTARTS_MAX = 20
 
 
 class IpamdError(Exception):
@@ -80,6 +82,15 @@ class Client:
 
     def items(self, path: str, filters: Mapping[str, str]) -> Iterator[Document]:
         """The items of all pages of a list."""
+        for _ in range(LIST_RESTARTS_MAX):
+            try:
+                return iter(list(self._page_items(path, filters)))
+            except IpamdError as error:
+                if error.code != "compacted":
+                    raise
+        return iter(list(self._page_items(path, filters)))
+
+    def _page_items(self, path: str, filters: Mapping[str, str]) -> Iterator[Document]:
         query = {**filters, "limit": "1000"}
         while True:
             page = self.request("GET", path, query=query)

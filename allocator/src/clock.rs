@@ -1,7 +1,7 @@
 //! The log clock: a replicated monotonic clock for leases and grace periods, plus wall time for display.
 //!
-//! Each log entry is stamped with a leadership (term and node) and that leader's monotonic time since its election.
-//! `now_ms` advances by the difference from the previous stamp of the same leadership; a new leadership starts at 0. An
+//! Each log entry is stamped with a leadership (term and node) and the monotonic time in which that leader could commit
+//! since its election. `now_ms` advances by the difference from the previous stamp of the same leadership; a new leadership starts at 0. An
 //! interval that two leaders both measured is never counted twice. A failed proposal loses no time, because the next
 //! stamp includes it.
 //!
@@ -49,6 +49,9 @@ pub struct Clock {
     /// jump.
     #[serde(with = "crate::versioned::v4")]
     before_jump: Option<Instant>,
+    /// The log clock time at which the entries' wall time last ran ahead of the log clock, as it does in an outage.
+    #[serde(with = "crate::versioned::v9")]
+    last_gap_ms: u64,
 }
 
 impl Clock {
@@ -85,9 +88,21 @@ impl Clock {
         self.before_jump
     }
 
-    /// The time on the log clock at which the current leader was elected.
-    pub(crate) fn leadership_since_ms(&self) -> u64 {
-        self.now_ms.saturating_sub(self.mono_ms)
+    /// The log clock time since which the log clock has missed no time: the later of the current leader's election and
+    /// its last outage.
+    pub(crate) fn complete_since_ms(&self) -> u64 {
+        let elected_ms = self.now_ms.saturating_sub(self.mono_ms);
+        elected_ms.max(self.last_gap_ms)
+    }
+
+    /// Records a gap if the entries' wall time has advanced further than the log clock since `before`.
+    pub(crate) fn record_gap_since(&mut self, before: &Self) {
+        let stamp_ms = |clock: &Self| clock.wall_ms.saturating_sub(clock.ahead_ms);
+        let passed_ms = stamp_ms(self).saturating_sub(stamp_ms(before));
+        let counted_ms = self.now_ms.saturating_sub(before.now_ms);
+        if passed_ms.saturating_sub(counted_ms) > CLOCK_JITTER_MAX_MS {
+            self.last_gap_ms = self.now_ms;
+        }
     }
 
     /// Sets wall time back to the last entry's timestamp, and forgets any forward jump.

@@ -68,6 +68,8 @@ bugs! {
     CutOffLeaderSends => "cut-off-leader-sends",
     /// Time that was stamped in an earlier term is counted too.
     TimeCountedTwice => "time-counted-twice",
+    /// The log clock counts the time in which the leader cannot commit.
+    OutageCounted => "outage-counted",
     /// A forwarded command whose outcome is unknown is proposed again.
     ForwardedTwice => "forwarded-twice",
     /// A node that lost its data directory votes as its former member.

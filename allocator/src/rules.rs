@@ -157,6 +157,9 @@ rules! {
     /// A claim's allocation keeps its ID through a rename, handover or growth, because the ID orders searches. Page
     /// tokens include their listing. Before, the allocation got the lowest vacant ID, and a token had only a key.
     ListingsKeepTheirOrder => 9,
+    /// The clock records a leader's outage, so that a correction of wall time does not date the events before that
+    /// outage by counting back. Before, only a change of leader was known as a gap in the log clock.
+    ClockRecordsGaps => 9,
 }
 
 impl VersionedRule {

@@ -1,7 +1,7 @@
 //! Corrects event timestamps after wall time ran ahead and was set back.
 //!
-//! The log clock (the replicated monotonic clock) gives the age of an event, except that it does not count time without
-//! a leader. An event from the current leadership is therefore dated exactly by counting back from now. An earlier
+//! The log clock (the replicated monotonic clock) gives the age of an event, except that it does not count outages.
+//! An event since the last outage or election is therefore dated exactly by counting back from now. An earlier
 //! event is dated by counting forward from the last correct timestamp, which is exact up to the first outage after that
 //! timestamp.
 
@@ -42,8 +42,8 @@ pub struct Correction {
 }
 
 impl Instant {
-    /// Returns the wall time at the log clock time `now_ms`, counting from this instant and assuming that there was a
-    /// leader throughout.
+    /// Returns the wall time at the log clock time `now_ms`, counting from this instant and assuming that there was no
+    /// outage.
     pub fn extrapolated_wall_ms(self, now_ms: u64) -> u64 {
         let ahead = self.wall_ms.saturating_add(now_ms);
         ahead.saturating_sub(self.now_ms)
@@ -71,7 +71,7 @@ impl Correction {
         }
     }
 
-    /// Returns the time without a leader between the last correct timestamp (`anchor`) and the correction. Corrected
+    /// Returns the length of the outages between the last correct timestamp (`anchor`) and the correction. Corrected
     /// timestamps may be early by that much. `None` if no correct timestamp is known.
     pub fn uncertainty_ms(&self) -> Option<u64> {
         let anchor = self.anchor?;

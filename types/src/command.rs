@@ -71,7 +71,7 @@ pub struct Stamp {
     pub clock_term: u64,
     /// The node id of the leader of `clock_term`.
     pub clock_node: u64,
-    /// Milliseconds since the stamping leader's election, by its monotonic clock.
+    /// The milliseconds in which the stamping leader could commit since its election, by its monotonic clock.
     pub mono_ms: u64,
     /// Wall time in milliseconds since the Unix epoch: the lower median of a quorum's clocks. `None` if no quorum of
     /// readings was available.

@@ -93,12 +93,12 @@ fn compute_time_correction(store: &Store) -> (Correction, u64) {
     if correction.anchor.is_some() {
         correction.first_revision = revision_of(first);
     }
-    let leadership = ring.partition_point(|event| event.now_ms <= clock.leadership_since_ms());
+    let complete = ring.partition_point(|event| event.now_ms <= clock.complete_since_ms());
     // The events since a restore can also be dated exactly, by counting back on the log clock. The log clock missed the
     // long outage between the backup and the restore, but that outage lies before all of these events.
     let restored = store.meta().restores.last().map(|restore| restore.revision);
     let restored = restored.filter(|revision| *revision > correction.first_revision);
-    correction.exact_revision = revision_of(leadership).min(restored.unwrap_or(u64::MAX));
+    correction.exact_revision = revision_of(complete).min(restored.unwrap_or(u64::MAX));
     (correction, first)
 }
 

@@ -130,6 +130,19 @@ fn wall_time_ahead_under_version_3_is_corrected_after_upgrade() {
 }
 
 #[test]
+fn correction_knows_of_an_outage_that_the_leader_survived() {
+    let mut cluster = SkewedClockCluster::new(rules::NEWEST);
+    cluster.error_ms = YEAR_MS;
+    cluster.reassign_address();
+    cluster.reassign_address();
+    cluster.true_ms += 60_000;
+    cluster.run_with_temporary_clock_error(YEAR_MS);
+    cluster.assert_timestamps_correct();
+    let uncertain = cluster.state.uncertain_correction(cluster.holders[2].1);
+    assert_eq!(uncertain.unwrap().uncertainty_ms(), Some(60_000));
+}
+
+#[test]
 fn wall_time_ahead_in_backup_is_corrected_after_restore() {
     let mut cluster = SkewedClockCluster::new(3);
     cluster.run_with_temporary_clock_error(YEAR_MS);

@@ -33,6 +33,7 @@ mod marks;
 mod members;
 mod memory;
 mod operations;
+mod outages;
 mod plans;
 mod released_data;
 mod round_trip;

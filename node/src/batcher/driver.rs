@@ -26,9 +26,9 @@ use super::forward::{ForwardWindow, ForwardedBatch};
 use super::intake::{QueuedCommand, SubmissionQueue, refuse_commands};
 use super::queue::{BatchQueue, BatchQueueItem, COMMANDS_PER_ENTRY_MAX};
 use super::{CommandResponse, ProposalError};
-use crate::clock::LogClock;
+use crate::clock::{CommitProgress, LogClock};
 use crate::consensus::route::{LeaderRoute, LeaderRouter};
-use crate::consensus::{Consensus, LeadershipStatus, ProposalFailure, ProposalOutcome};
+use crate::consensus::{Consensus, LeadershipStatus, ProposalFailure, ProposalOutcome, Timers};
 use crate::logging::events;
 use crate::metrics::{lifecycle, stages};
 use crate::peers::wire::NotProposed;
@@ -65,8 +65,8 @@ pub(crate) struct BatcherDriverDependencies {
     pub(crate) cluster: Box<dyn Fn() -> Option<u128> + Send + Sync>,
     /// The newest state version that every member supports; `None` until all have reported.
     pub(crate) supported_version: Box<dyn Fn() -> Option<u32> + Send + Sync>,
-    /// How long after a quorum's last acknowledgement this leader may keep proposing entries.
-    pub(crate) leader_lease: Duration,
+    /// Raft's heartbeat interval and leader lease.
+    pub(crate) timers: Timers,
 }
 
 impl fmt::Debug for BatcherDriverDependencies {
@@ -99,6 +99,8 @@ pub(crate) struct BatcherDriver {
     last_proposal: Instant,
     /// When to check next for pending leases and grace periods.
     expiry_check_at: Instant,
+    /// When to show the log clock next whether this leader can commit.
+    progress_check_at: Instant,
 }
 
 /// The completion of a proposed entry or a forwarded message.
@@ -143,6 +145,7 @@ impl BatcherDriver {
             is_cluster_formed: false,
             last_proposal: Instant::now(),
             expiry_check_at: Instant::now(),
+            progress_check_at: Instant::now(),
         }
     }
 
@@ -184,9 +187,6 @@ impl BatcherDriver {
             self.leader_term = leader_term;
             self.role_since = Instant::now();
             self.epoch += 1;
-            if let Some(term) = leader_term {
-                self.dependencies.clock.begin_term(term);
-            }
         }
     }
 
@@ -244,7 +244,7 @@ impl BatcherDriver {
     /// The next time at which the driver must wake without an event.
     fn next_wake_time(&self, queue: &BatchQueue<QueuedCommand>) -> Instant {
         let now = Instant::now();
-        let tick = (self.last_proposal + CLOCK_TICK_INTERVAL).min(self.expiry_check_at);
+        let tick = self.progress_check_at.min(self.expiry_check_at);
         match (self.leader_term, queue.next_deadline()) {
             (None, Some(deadline)) => {
                 let send_at = self.forwards.next_send_at(now);
@@ -267,6 +267,7 @@ impl BatcherDriver {
 
     async fn propose_ready_batches(&mut self) {
         let Some(term) = self.leader_term else { return };
+        self.report_commit_progress_if_due(term);
         self.queue_expiry_command_if_due();
         if self.paused.load(Ordering::Acquire) {
             return;
@@ -279,7 +280,7 @@ impl BatcherDriver {
         loop {
             let status = self.dependencies.consensus.status();
             let leads = status.leadership.term == term
-                && status.leads_quorum(self.dependencies.leader_lease);
+                && status.leads_quorum(self.dependencies.timers.lease());
             if !leads || !self.ensure_cluster_initialized(term).await {
                 return;
             }
@@ -292,6 +293,22 @@ impl BatcherDriver {
             };
             self.propose(term, batch).await;
         }
+    }
+
+    /// Shows the log clock whether this leader can commit, because the clock counts only the time in which it can.
+    fn report_commit_progress_if_due(&mut self, term: u64) {
+        let now = Instant::now();
+        if now < self.progress_check_at {
+            return;
+        }
+        self.progress_check_at = now + self.dependencies.timers.heartbeat() / 2;
+        let status = self.dependencies.consensus.status();
+        let progress = CommitProgress {
+            quorum_silence: status.quorum_contact_at.map(|at| at.elapsed()),
+            last_index: status.last_log_index,
+            applied_index: self.dependencies.applied.at().index,
+        };
+        self.dependencies.clock.observe(term, progress);
     }
 
     /// While leases or grace periods are pending, advances the clock and expires those that are due.

@@ -1,10 +1,12 @@
-//! The timestamps that the leader puts on log entries: monotonic time since it became leader, and the majority's wall time.
+//! The timestamps that the leader puts on log entries: the monotonic time in which it could commit since it became leader,
+//! and the majority's wall time.
 //!
 //! Invariants:
 //! 1. The monotonic part counts from a moment at which this node was already leader in that term, so no time is counted twice or
 //!    from before its leadership.
 //! 2. The wall time never comes from one node alone, except in a cluster with one voter.
 
+mod outages;
 mod wall;
 
 use std::sync::Arc;
@@ -15,6 +17,8 @@ use allocator::planted_bugs::{Bug, planted};
 use parking_lot::Mutex;
 use raft_store::env::Env;
 
+pub(crate) use self::outages::CommitProgress;
+use self::outages::Outages;
 pub(crate) use self::wall::{MajorityWallClock, WallClockReading};
 
 /// One period of leadership.
@@ -22,6 +26,7 @@ pub(crate) use self::wall::{MajorityWallClock, WallClockReading};
 struct LeaderTerm {
     term: u64,
     started_at: Duration,
+    outages: Outages,
 }
 
 /// Produces the timestamps that this node puts on log entries while it is leader.
@@ -29,6 +34,8 @@ struct LeaderTerm {
 pub(crate) struct LogClock {
     env: Arc<dyn Env>,
     node_id: u64,
+    /// How long the leader may lack evidence that it can commit before the clock stops.
+    patience: Duration,
     leader_term: Mutex<Option<LeaderTerm>>,
     wall: Mutex<MajorityWallClock>,
     /// This node's previous period of leadership, kept until the current period's first timestamp. Only a planted bug
@@ -39,10 +46,11 @@ pub(crate) struct LogClock {
 
 impl LogClock {
     /// Creates the clock of a node that is not the leader yet.
-    pub(crate) fn new(env: Arc<dyn Env>, node_id: u64) -> LogClock {
+    pub(crate) fn new(env: Arc<dyn Env>, node_id: u64, patience: Duration) -> LogClock {
         LogClock {
             env,
             node_id,
+            patience,
             leader_term: Mutex::default(),
             wall: Mutex::default(),
             #[cfg(feature = "planted-bugs")]
@@ -50,41 +58,50 @@ impl LogClock {
         }
     }
 
-    /// Records that this node is leader in `term`. Returns the monotonic time at which that leadership began.
-    pub(crate) fn begin_term(&self, term: u64) -> Duration {
-        let now = self.monotonic_unless_planted_bug(self.env.monotonic());
-        let mut leader_term = self.leader_term.lock();
-        match *leader_term {
-            Some(current) if current.term == term => current.started_at,
-            _ => {
-                #[cfg(feature = "planted-bugs")]
-                if planted(Bug::TimeCountedTwice) {
-                    *self.previous_term.lock() = *leader_term;
-                }
-                *leader_term = Some(LeaderTerm {
-                    term,
-                    started_at: now,
-                });
-                now
-            }
-        }
+    /// Records that this node is leader in `term`, and whether it can commit. The clock stops unless this is called
+    /// several times within its patience.
+    pub(crate) fn observe(&self, term: u64, progress: CommitProgress) {
+        self.with_term(term, |current, now| current.outages.observe(now, progress));
     }
 
     /// The stamp of an entry that is proposed now by this node as the leader of `term`.
     pub(crate) fn stamp(&self, term: u64) -> Stamp {
-        let started_at = self.begin_term(term);
-        let now = self.env.monotonic();
-        let measured = self.monotonic_unless_planted_bug(now);
+        let (started_at, outages, now) = self.with_term(term, |current, now| {
+            (current.started_at, current.outages.settle(now), now)
+        });
+        let mut measured = self.monotonic_unless_planted_bug(now);
+        if !planted(Bug::OutageCounted) {
+            measured = measured.saturating_sub(outages);
+        }
         #[cfg(feature = "planted-bugs")]
-        let LeaderTerm { term, started_at } = self
+        let (term, started_at) = self
             .planted_bug_recounted_term()
-            .unwrap_or(LeaderTerm { term, started_at });
+            .map_or((term, started_at), |it| (it.term, it.started_at));
         Stamp {
             clock_term: term,
             clock_node: self.node_id,
             mono_ms: duration_to_ms(measured.saturating_sub(started_at)),
             wall_ms: self.wall.lock().majority_time_at(now),
         }
+    }
+
+    /// Calls `update` with this node's leadership in `term`, and with the monotonic time. A new leadership begins now.
+    fn with_term<T>(&self, term: u64, update: impl FnOnce(&mut LeaderTerm, Duration) -> T) -> T {
+        let now = self.env.monotonic();
+        let mut leader_term = self.leader_term.lock();
+        if leader_term.is_some_and(|current| current.term != term) {
+            #[cfg(feature = "planted-bugs")]
+            if planted(Bug::TimeCountedTwice) {
+                *self.previous_term.lock() = *leader_term;
+            }
+            *leader_term = None;
+        }
+        let current = leader_term.get_or_insert_with(|| LeaderTerm {
+            term,
+            started_at: self.monotonic_unless_planted_bug(now),
+            outages: Outages::new(now, self.patience),
+        });
+        update(current, now)
     }
 
     /// For the planted bug `TimeCountedTwice`: returns the previous period of leadership, whose time the bug counts
@@ -169,11 +186,14 @@ mod tests {
 
     use super::*;
 
+    /// Longer than these tests, so that they see no outage.
+    const PATIENCE: Duration = Duration::from_hours(1);
+
     #[tokio::test(start_paused = true)]
     async fn leader_clock_restarts_with_each_term() {
-        let clock = LogClock::new(Arc::new(SimEnv::new(1, SimFs::new(1))), 7);
+        let clock = LogClock::new(Arc::new(SimEnv::new(1, SimFs::new(1))), 7, PATIENCE);
         advance(Duration::from_mins(1)).await;
-        clock.begin_term(3);
+        assert_eq!(clock.stamp(3).mono_ms, 0);
         advance(Duration::from_secs(5)).await;
         let stamp = clock.stamp(3);
         assert_eq!(
@@ -182,11 +202,7 @@ mod tests {
         );
         advance(Duration::from_secs(1)).await;
         assert_eq!(clock.stamp(3).mono_ms, 6_000);
-        assert_eq!(
-            clock.stamp(5).mono_ms,
-            0,
-            "an unannounced term begins with its first stamp"
-        );
+        assert_eq!(clock.stamp(5).mono_ms, 0);
         advance(Duration::from_secs(2)).await;
         assert_eq!(clock.stamp(5).mono_ms, 2_000);
     }
@@ -194,7 +210,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_a_single_voter_stamps_entries_with_its_own_wall_time() {
         let env = Arc::new(SimEnv::new(1, SimFs::new(1)));
-        let clock = LogClock::new(Arc::clone(&env) as Arc<dyn Env>, 1);
+        let clock = LogClock::new(Arc::clone(&env) as Arc<dyn Env>, 1, PATIENCE);
         assert_eq!(clock.stamp(1).wall_ms, None, "nothing was read yet");
         clock.update_majority_time(&[1, 2, 3], 0);
         assert_eq!(clock.stamp(1).wall_ms, None, "one of three is no majority");

@@ -34,6 +34,11 @@ impl Timers {
         self.election().0
     }
 
+    /// How long a quorum may be silent, or an entry may wait for its commit, before the log clock stops.
+    pub(crate) fn outage_min(self) -> Duration {
+        self.heartbeat() * 4
+    }
+
     /// How long a quorum's acknowledgement lets a leader keep proposing, counted from when the message was sent. It is openraft's
     /// leader lease.
     pub fn lease(self) -> Duration {

@@ -160,7 +160,8 @@ async fn start_replica(
         .map_err(|error| StartError::Raft(error.reason))?;
     local.attach_raft_status(consensus.status_watch());
 
-    let clock = Arc::new(LogClock::new(Arc::clone(&env), options.node_id));
+    let patience = options.timers.outage_min();
+    let clock = Arc::new(LogClock::new(Arc::clone(&env), options.node_id, patience));
     let silence_max = options.timers.lease() + options.timers.heartbeat() * 2;
     let router = Arc::new(LeaderRouter::new(
         options.node_id,
@@ -185,7 +186,7 @@ async fn start_replica(
                 Some(known.min(infos_of.peer_node_info(*id)?.state_known))
             })
         }),
-        leader_lease: options.timers.lease(),
+        timers: options.timers,
     };
     let (batcher, driver) = Batcher::new(options.queue_commands_max, parts);
     let (read_index, read_index_task) =

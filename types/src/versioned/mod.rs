@@ -97,7 +97,7 @@ macro_rules! versions {
     };
 }
 
-versions! { v2: "+2" "-2", v3: "+3" "-3", v4: "+4" "-4", v5: "+5" "-5", v6: "+6" "-6", v7: "+7" "-7" }
+versions! { v2: "+2" "-2", v3: "+3" "-3", v4: "+4" "-4", v5: "+5" "-5", v6: "+6" "-6", v7: "+7" "-7", v9: "+9" "-9" }
 
 fn serialize_versioned_field<T, S>(
     names: &VersionMarkerNames,

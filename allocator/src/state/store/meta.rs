@@ -32,6 +32,7 @@ impl Txn<'_> {
 
     /// Advances the log clock and the wall time by the stamp of an entry.
     pub(crate) fn advance_clock(&mut self, at: Position, stamp: &Stamp) {
+        let before = self.store.meta.clock;
         if self
             .store
             .is_rule_active(VersionedRule::WallTimeIsCorrected)
@@ -39,6 +40,9 @@ impl Txn<'_> {
             self.store.meta.clock.advance_with_slew(at, stamp);
         } else {
             self.store.meta.clock.advance(at, stamp);
+        }
+        if self.store.is_rule_active(VersionedRule::ClockRecordsGaps) {
+            self.store.meta.clock.record_gap_since(&before);
         }
     }
 

@@ -2,7 +2,8 @@
 //!
 //! [`sim`] runs three to five nodes in one thread, on simulated disks and a simulated network, and checks the
 //! [`invariants`]; a seed determines the whole run. [`power_loss`] cuts the power to the disks of real daemons.
-//! [`real`] injects many kinds of faults into real daemons while clients record a [`history`]. The [`checkers`] verify
+//! [`real`] injects many kinds of faults into real daemons while clients record a [`history`], and impolite
+//! [`users`] work beside them. The [`checkers`] verify
 //! a history, and [`report`] presents the result. [`fuzz`] feeds arbitrary bytes to the parsers of untrusted input.
 //! [`recordings`] compare the state machine with the released ones.
 
@@ -17,3 +18,4 @@ pub mod recordings;
 pub mod report;
 mod sandbox;
 pub mod sim;
+pub mod users;

@@ -17,6 +17,7 @@ mod agreement;
 mod allocation;
 mod allocations;
 mod answers_fit;
+mod complete_lists;
 mod digests;
 mod final_lists;
 mod generations;
@@ -33,6 +34,7 @@ mod orphans;
 mod overlaps;
 mod parse;
 mod parsed_history;
+mod renewed_leases_stay;
 mod revisions;
 mod search;
 #[cfg(test)]
@@ -67,6 +69,7 @@ const CHECKERS: &[HistoryChecker] = &[
     linearizable_blocks::check_blocks_linearizable,
     no_double_hold::check_no_double_allocation,
     acknowledged_stays::check_acknowledged_claims_persist,
+    renewed_leases_stay::check_renewed_leases_stay,
     no_early_reuse::check_no_early_reuse,
     generations::check_generations_increase,
     revisions::check_revision_order,
@@ -76,6 +79,7 @@ const CHECKERS: &[HistoryChecker] = &[
     whole_batches::check_batch_atomicity,
     nothing_unasked::check_allocations_were_requested,
     answers_fit::check_blocks_fit_requests,
+    complete_lists::check_listings_are_complete,
     digests::check_node_digests_agree,
     final_lists::check_final_claim_lists,
 ];

@@ -95,6 +95,7 @@ impl<'a> HistoryParser<'_, 'a> {
                 ordinal,
                 change: Some(change),
             } => self.add_watch_event(at, *watch, (*revision, *ordinal), change),
+            HistoryEvent::Listed(listing) => self.history.listings.push((at, listing)),
             HistoryEvent::Digest {
                 node,
                 revision,

@@ -10,7 +10,7 @@ use std::fmt;
 use allocator::prefix::Prefix;
 
 use super::verdict::EvidenceLine;
-use crate::history::AllocationChange;
+use crate::history::{AllocationChange, Listing};
 
 /// A position in a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,6 +27,7 @@ pub(super) struct ParsedHistory<'a> {
     pub(super) operations: Vec<ParsedOperation<'a>>,
     /// By number of the watch; in the order of the lines.
     pub(super) watches: BTreeMap<u64, Vec<RecordedWatchItem<'a>>>,
+    pub(super) listings: Vec<(HistoryPosition, &'a Listing)>,
     pub(super) digests: Vec<NodeDigest<'a>>,
     pub(super) lists: Vec<NodeClaimList<'a>>,
 }

@@ -11,6 +11,7 @@
 //! 5 watching 1 3
 //! 6 watched 1 4.0 allocated a 10.0.0.1/32 7
 //! 6 watched 1 4 bookmark
+//! 7 listed a,b a,c                        (the objects that existed throughout, and those on the pages)
 //! 9 digest 1 @4 index=9 abcd
 //! 9 claims 1 @4 a=10.0.0.1/32#7
 //! ```
@@ -20,8 +21,8 @@
 use super::parsed_history::ParsedHistory;
 use super::verdict::Findings;
 use crate::history::{
-    AllocationChange, ClaimedBlock, ClientOp, Consistency, HistoryEvent, HistoryLine, PoolConfig,
-    Reply,
+    AllocationChange, ClaimedBlock, ClientOp, Consistency, HistoryEvent, HistoryLine, Listing,
+    PoolConfig, Reply,
 };
 
 pub(crate) fn parse_history_notation(text: &str) -> Vec<HistoryLine> {
@@ -260,6 +261,11 @@ fn parse_history_event(text: &str) -> HistoryEvent {
                 }),
             }
         }
+        "listed" => HistoryEvent::Listed(Listing {
+            list: "claim_list".to_owned(),
+            throughout: describe[1].split(',').map(str::to_owned).collect(),
+            listed: describe[2].split(',').map(str::to_owned).collect(),
+        }),
         "digest" => HistoryEvent::Digest {
             node: parse_number(describe[1]),
             revision: at_revision(),

@@ -104,6 +104,8 @@ pub enum HistoryEvent {
         /// The change; absent for a bookmark, which only says that all events up to this revision were delivered.
         change: Option<AllocationChange>,
     },
+    /// A reader has paged through a list.
+    Listed(Listing),
     /// At the end: the digest of a node's state at a revision.
     Digest {
         /// The node.
@@ -124,6 +126,17 @@ pub enum HistoryEvent {
         /// The claims, by name.
         claims: Vec<ClaimedBlock>,
     },
+}
+
+/// The pages of one listing, and the objects that they must have.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Listing {
+    /// The name of the list.
+    pub list: String,
+    /// The objects that existed from before the first page until after the last.
+    pub throughout: Vec<String>,
+    /// The objects on the pages, in order.
+    pub listed: Vec<String>,
 }
 
 /// The properties of a pool that the checkers need.

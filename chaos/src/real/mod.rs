@@ -186,7 +186,7 @@ async fn run_cluster_under_faults(
     let leaders = LeaderTracker::start_polling(&ids, recorder, &mut tasks);
     let proxy = FaultProxy::start(&ids, &mut random).await?;
     let watchers = Watchers::start(&ids, &tenant, revision, recorder, &mut random).await?;
-    let load = RunningWorkload::start(&ids, &tenant, recorder, &mut random);
+    let load = RunningWorkload::start(&ids, &tenant, recorder, &mut random)?;
     let testbed = Testbed::new(cluster, leaders, proxy, recorder.clone());
     let injecting = inject_faults_for_duration(&testbed, options, seed, &mut random);
     let ended = match shutdown.run_until_cancelled(injecting).await {

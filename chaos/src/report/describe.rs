@@ -82,6 +82,10 @@ pub(super) fn describe_event(event: &HistoryEvent) -> String {
                 change.kind, change.block
             )
         }
+        HistoryEvent::Listed(listing) => {
+            let objects = api::plural::counted(listing.listed.len(), "object");
+            format!("{} has {objects}", listing.list)
+        }
         HistoryEvent::Digest {
             revision,
             index,

@@ -149,6 +149,7 @@ impl<'a> IndexedHistory<'a> {
             HistoryEvent::Leader { node, .. }
             | HistoryEvent::Digest { node, .. }
             | HistoryEvent::Claims { node, .. } => ("node", Some(*node)),
+            HistoryEvent::Listed(_) => ("reader", None),
             HistoryEvent::Run { .. }
             | HistoryEvent::Fault { .. }
             | HistoryEvent::Violation { .. } => ("harness", None),

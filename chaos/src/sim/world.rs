@@ -320,7 +320,7 @@ async fn run_node(
     };
     machine.lock().replica = Some(replica.clone());
     let mut tasks = JoinSet::new();
-    for number in 0..scenario.clients_per_node {
+    for number in 0..=scenario.clients_per_node {
         let config = ClientConfig {
             node: id,
             number: (id * 1_000_000 + start) * 10 + number,
@@ -330,7 +330,12 @@ async fn run_node(
             changes_plan: scenario.changes_plan,
             generated_family: scenario.generated_family,
         };
-        tasks.spawn(clients::run_client(config, replica.clone(), oracle.clone()));
+        let (replica, oracle) = (replica.clone(), oracle.clone());
+        if number < scenario.clients_per_node {
+            tasks.spawn(clients::run_client(config, replica, oracle));
+        } else {
+            tasks.spawn(clients::run_lease_holder(config, replica, oracle));
+        }
     }
     if let Some(at) = scenario.backup_at {
         tasks.spawn(restore::take_backup_when_due(

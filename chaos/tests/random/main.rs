@@ -10,3 +10,4 @@ mod past;
 mod power_loss;
 mod recordings;
 mod simulation;
+mod users;

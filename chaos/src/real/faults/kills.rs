@@ -10,6 +10,10 @@ use super::testbed::Effect;
 pub(super) async fn kill_and_restart_nodes(fault: &mut Injection<'_>) -> Result<Effect> {
     let candidates = match fault.kind {
         FaultKind::KillLeader => Vec::from_iter(fault.wait_for_leader().await?),
+        FaultKind::KillFollowers => {
+            let leader = fault.wait_for_leader().await?;
+            leader.map_or_default(|leader| fault.nodes_other_than(leader))
+        }
         _ => fault.cluster.ids(),
     };
     let Some(victims) = fault.reserve_processes(candidates) else {
@@ -20,7 +24,11 @@ pub(super) async fn kill_and_restart_nodes(fault: &mut Injection<'_>) -> Result<
     if fault.kind == FaultKind::KillLeader {
         fault.expect_write_if_alone().await;
     }
-    fault.hold(300..1_500).await;
+    let down_ms = match fault.kind {
+        FaultKind::KillFollowers => 4_500..6_500,
+        _ => 300..1_500,
+    };
+    fault.hold(down_ms).await;
     fault.cluster.start_nodes(&victims)?;
     Ok(Effect::Some)
 }

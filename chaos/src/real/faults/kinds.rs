@@ -11,6 +11,8 @@ pub enum FaultKind {
     KillLeader,
     /// Kill enough nodes to lose the quorum
     KillQuorum,
+    /// Kill all followers for longer than a lease
+    KillFollowers,
     /// Kill all nodes
     KillAll,
     /// Suspend one node, and resume it later
@@ -78,6 +80,7 @@ impl FaultKind {
             | Self::PowerLossOne
             | Self::LongAbsence => 1,
             Self::KillQuorum => node_count / 2 + 1,
+            Self::KillFollowers => node_count - 1,
             Self::KillAll | Self::PowerLossAll | Self::RollingRestart => node_count,
             Self::StrandLeader => usize::from(node_count > 3),
             Self::IsolateOne
@@ -101,6 +104,7 @@ impl FaultKind {
             Self::KillOne
             | Self::KillLeader
             | Self::KillQuorum
+            | Self::KillFollowers
             | Self::KillAll
             | Self::PauseOne
             | Self::PauseLeader

@@ -109,9 +109,11 @@ pub(super) async fn inject_round(
 /// Starts, maintains and removes one fault.
 async fn inject_fault(fault: &mut Injection<'_>) -> Result<Effect> {
     match fault.kind {
-        FaultKind::KillOne | FaultKind::KillLeader | FaultKind::KillQuorum | FaultKind::KillAll => {
-            kills::kill_and_restart_nodes(fault).await
-        }
+        FaultKind::KillOne
+        | FaultKind::KillLeader
+        | FaultKind::KillQuorum
+        | FaultKind::KillFollowers
+        | FaultKind::KillAll => kills::kill_and_restart_nodes(fault).await,
         FaultKind::PauseOne | FaultKind::PauseLeader => pauses::pause_and_resume_node(fault).await,
         FaultKind::IsolateOne
         | FaultKind::IsolateLeader

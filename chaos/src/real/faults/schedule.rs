@@ -85,6 +85,7 @@ impl FaultSchedule {
 fn estimated_fault_duration(kind: FaultKind) -> Duration {
     Duration::from_secs(match kind {
         FaultKind::FullDisk | FaultKind::RollingRestart => 12,
+        FaultKind::KillFollowers => 9,
         FaultKind::LongAbsence => 20,
         _ => 6,
     })

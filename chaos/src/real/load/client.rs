@@ -8,14 +8,14 @@ use cluster_tests::http::{Connection, Reply as Answer};
 use cluster_tests::tenant::Tenant;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::answer::{ResponseClass, classify_response};
 use super::generator::OperationGenerator;
 use super::known::KnownGenerations;
 use super::node_connection;
-use crate::history::{ClientOp, Consistency};
+use crate::history::{ClientOp, Consistency, LeaseHolder, Reply};
 use crate::real::recorder::{PendingRequest, RunRecorder};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -70,16 +70,31 @@ impl WorkloadClient {
         while stop.run_until_cancelled(sleep_until(next)).await.is_some() {
             next = (next + self.random_request_interval()).max(Instant::now());
             let op = self.generator.next(&self.generations, self.seen_revision);
-            let asked = self
-                .recorder
-                .record_request(self.number, self.node, op.clone());
-            let exchange = self.connect_and_send(&op).await;
-            if !self.record_outcome(asked, &op, exchange)
-                || self.generator.random_below(NODE_SWITCH_ONE_IN) == 0
-            {
-                self.switch_node();
-            }
+            self.perform(&op).await;
         }
+    }
+
+    /// Holds one lease until it is stopped.
+    pub(super) async fn hold_lease(mut self, mut holder: LeaseHolder, stop: CancellationToken) {
+        while !stop.is_cancelled() {
+            if let Some(reply) = self.perform(&holder.next_op()).await {
+                holder.record_reply(&reply);
+            }
+            sleep(LeaseHolder::PAUSE).await;
+        }
+    }
+
+    /// Sends and records an operation, and switches to another node if the state machine does not answer.
+    async fn perform(&mut self, op: &ClientOp) -> Option<Reply> {
+        let asked = self
+            .recorder
+            .record_request(self.number, self.node, op.clone());
+        let exchange = self.connect_and_send(op).await;
+        let reply = self.record_outcome(asked, op, exchange);
+        if reply.is_none() || self.generator.random_below(NODE_SWITCH_ONE_IN) == 0 {
+            self.switch_node();
+        }
+        reply
     }
 
     fn random_request_interval(&mut self) -> Duration {
@@ -87,13 +102,13 @@ impl WorkloadClient {
         Duration::from_micros(pace / 2 + self.generator.random_below(pace))
     }
 
-    /// Records a request's outcome, and returns whether to stay with this node.
+    /// Records a request's outcome, and returns the state machine's reply if there is one.
     fn record_outcome(
         &mut self,
         pending: PendingRequest,
         op: &ClientOp,
         exchange: SendOutcome,
-    ) -> bool {
+    ) -> Option<Reply> {
         let is_read = matches!(op, ClientOp::Get { .. } | ClientOp::Lookup { .. });
         let class = match exchange {
             SendOutcome::Answer(answer) => classify_response(op, &answer),
@@ -106,8 +121,8 @@ impl WorkloadClient {
             ResponseClass::Ok(reply) => {
                 self.seen_revision = self.seen_revision.max(reply.revision());
                 self.generations.record_reply(op, &reply);
-                self.recorder.record_reply(pending, reply);
-                return true;
+                self.recorder.record_reply(pending, reply.clone());
+                return Some(reply);
             }
             ResponseClass::Fail(reason) => self.recorder.record_failure(pending, reason),
             ResponseClass::Unknown(reason) => self.recorder.record_unknown_outcome(pending, reason),
@@ -117,7 +132,7 @@ impl WorkloadClient {
                 self.recorder.record_unknown_outcome(pending, answer);
             }
         }
-        false
+        None
     }
 
     /// Switches to another random node.

@@ -30,6 +30,11 @@ impl SimClient {
         let Some(op) = self.random_op() else {
             return self.edit_pool_description().await;
         };
+        self.send_operation(op).await.map(drop)
+    }
+
+    /// Sends and records an operation. Returns the state machine's reply if there is one.
+    pub(super) async fn send_operation(&mut self, op: ClientOp) -> Result<Option<Reply>> {
         let id = {
             let mut oracle = self.oracle.lock();
             for generation in generations_to_release(&op) {
@@ -66,8 +71,12 @@ impl SimClient {
             }
             _ => self.send_write_op(&op).await?,
         };
+        let reply = match &ended {
+            CallResult::Ok(reply) => Some(reply.clone()),
+            CallResult::Fail(_) | CallResult::Unknown(_) => None,
+        };
         self.record_outcome(id, &op, ended);
-        Ok(())
+        Ok(reply)
     }
 
     /// Edits a pool's description. This must not affect any claim, and is not recorded in the history.

@@ -21,6 +21,7 @@ use rand::{RngExt, SeedableRng};
 use super::common::simulated_time;
 use super::oracle::Oracle;
 use crate::fuzz::commands;
+use crate::history::LeaseHolder;
 
 /// The response timeout.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -52,14 +53,7 @@ pub(super) async fn run_client(
     replica: Replica,
     oracle: Oracle,
 ) -> Result<()> {
-    let mut client = SimClient {
-        random: StdRng::seed_from_u64(config.seed),
-        commands: 0,
-        seen_revision: 0,
-        config,
-        replica,
-        oracle,
-    };
+    let mut client = SimClient::new(config, replica, oracle);
     while config.node == 1 && !client.oracle.lock().pools_created {
         if client.create_tenants_and_pools().await? {
             client.oracle.lock().pools_created = true;
@@ -93,6 +87,33 @@ pub(super) async fn run_client(
     }
 }
 
+/// Runs a node's lease holder until the node dies.
+///
+/// # Errors
+/// The holder received an impossible response.
+pub(super) async fn run_lease_holder(
+    config: ClientConfig,
+    replica: Replica,
+    oracle: Oracle,
+) -> Result<()> {
+    let name = format!("{}{}", pools::HOLDER_NAME_PREFIX, config.node);
+    let mut holder = LeaseHolder::new(name, pools::pool_for_claim_name(pools::HOLDER_NAME_PREFIX));
+    let mut client = SimClient::new(config, replica, oracle);
+    loop {
+        tokio::time::sleep(LeaseHolder::PAUSE).await;
+        let is_open = {
+            let oracle = client.oracle.lock();
+            if oracle.clients_stopped || oracle.is_restored() {
+                return Ok(());
+            }
+            oracle.pools_created
+        };
+        if is_open && let Some(reply) = client.send_operation(holder.next_op()).await? {
+            holder.record_reply(&reply);
+        }
+    }
+}
+
 /// A running client.
 struct SimClient {
     config: ClientConfig,
@@ -105,6 +126,17 @@ struct SimClient {
 }
 
 impl SimClient {
+    fn new(config: ClientConfig, replica: Replica, oracle: Oracle) -> Self {
+        Self {
+            random: StdRng::seed_from_u64(config.seed),
+            commands: 0,
+            seen_revision: 0,
+            config,
+            replica,
+            oracle,
+        }
+    }
+
     /// Creates the tenants and their pools, and the first token; false if some of it got no answer.
     async fn create_tenants_and_pools(&mut self) -> Result<bool> {
         // A cluster that formed before it had heard from every member begins with the first state version.

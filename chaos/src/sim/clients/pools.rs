@@ -13,10 +13,12 @@ use allocator::name::{Labels, Name};
 use allocator::prefix::Prefix;
 use anyhow::{Result, anyhow};
 
-use crate::history::PoolConfig;
+use crate::history::{LeaseHolder, PoolConfig};
 use crate::invariants::LifecycleRules;
 
 const WORKLOAD_TENANT: &str = "sim";
+/// The start of the claim names of the lease holders, which use the large pool.
+pub(super) const HOLDER_NAME_PREFIX: &str = "many-holder-";
 
 /// A pool: its name, its space, its grace in seconds.
 struct WorkloadPool {
@@ -78,6 +80,9 @@ fn claim_ttl_ms(name: &str) -> Option<u64> {
 }
 
 pub(in crate::sim) fn claim_ttl_seconds(name: &str) -> Option<u32> {
+    if name.starts_with(HOLDER_NAME_PREFIX) {
+        return Some(LeaseHolder::TTL_SECONDS);
+    }
     let number: u32 = name.strip_prefix("lease-")?.parse().ok()?;
     Some(2 + number % 3)
 }

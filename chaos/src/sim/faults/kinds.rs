@@ -30,6 +30,8 @@ kinds! {
     Crash => "crash",
     /// The leader's process is killed.
     LeaderCrash => "crash of the leader",
+    /// All followers are killed for longer than a lease, while the leader keeps its role.
+    FollowersCrash => "crash of the followers",
     /// Some hosts lose power at once, which loses or tears unsynced writes.
     PowerLoss => "power loss",
     /// All hosts lose power.

@@ -214,6 +214,13 @@ impl FaultInjector {
                     FaultUndoAction::StartNodes(vec![victim]),
                 )
             }
+            FaultKind::FollowersCrash => {
+                let leader = leader?;
+                let victims: Vec<u64> = up.into_iter().filter(|id| *id != leader).collect();
+                run.crash_hosts(&victims, super::HostCrashKind::Killed);
+                let lasts = lasts(self, 4_000, 7_000);
+                (lasts, victims.clone(), FaultUndoAction::StartNodes(victims))
+            }
             FaultKind::PowerLoss | FaultKind::PowerLossOfAll => {
                 let victims: Vec<u64> = if kind == FaultKind::PowerLoss {
                     let count = self.random.random_range(1..=up.len());

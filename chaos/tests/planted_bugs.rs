@@ -1,29 +1,37 @@
-//! Tests that the simulation, the random histories or the recordings detect each planted bug, and that the same seeds
-//! succeed without the bug.
+//! Tests that the simulation, the random histories, the impolite users or the recordings detect each planted bug, and
+//! that the same seeds succeed without the bug.
 //!
 //! Planted bugs exist only in builds with debug assertions.
 
 use std::collections::BTreeSet;
+use std::future::{pending, ready};
 use std::process::Command;
 use std::sync::Mutex;
 use std::thread;
+use std::time::Duration;
 
 use allocator::planted_bugs::{Bug, choose};
 use allocator::rules::{self, VersionedRule};
-use anyhow::{Result, bail, ensure};
-use chaos::exports;
+use anyhow::{Context, Result, bail, ensure};
 use chaos::fuzz::commands::{self, CommandHistoryOptions};
+use chaos::history::{HistoryEvent, HistoryLine};
 use chaos::recordings::Recording;
-use cluster_tests::TestCluster;
+use chaos::users::{GreedyTenant, ListReader, PagedList, SERIES_LENGTH_MAX};
+use chaos::{checkers, exports};
 use cluster_tests::requirements::print_uncaptured;
+use cluster_tests::{TestCluster, wait};
+use rand::SeedableRng;
+use rand::rngs::StdRng;
 
 /// The bugs that the random histories of commands detect.
 const GATEWAY_BUGS: [Bug; 2] = [Bug::GatewayFreeInChild, Bug::FormerGatewayForgotten];
 /// The bugs that copies of those histories detect.
 const EXPORT_BUGS: [Bug; 2] = [Bug::ImportedPoolInherits, Bug::ImportedGraceEndless];
+/// The bugs that the greedy tenant and the reader of lists detect.
+const USER_BUGS: [Bug; 2] = [Bug::LargePagesAreRefused, Bug::PagesIgnoreMoves];
 /// The bugs that the simulation detects, each with the first seed to try and the expected message.
 const SIMULATION_BUGS: [(Bug, u64, &str);
-    Bug::ALL.len() - GATEWAY_BUGS.len() - EXPORT_BUGS.len() - 1] = [
+    Bug::ALL.len() - GATEWAY_BUGS.len() - EXPORT_BUGS.len() - USER_BUGS.len()] = [
     (Bug::AcknowledgedBeforeSync, 4, "the log has lost its end"),
     (Bug::VoteNotSynced, 3, "votes are kept"),
     (Bug::PurgedForgotten, 2, "the log cannot be used"),
@@ -57,7 +65,6 @@ const SIMULATION_BUGS: [(Bug, u64, &str);
     (Bug::RenumberedOnEdit, 1, "what was acknowledged stays"),
     (Bug::RestoredPoolOpen, 13, "no address has two holders"),
     (Bug::RevokedTokenAccepted, 2, "a revoked token is refused"),
-    (Bug::PagesIgnoreMoves, 1, "listing"),
 ];
 
 /// Any change of the workload changes what a seed does, so the test searches this many seeds for each bug.
@@ -148,12 +155,7 @@ async fn random_histories_find_planted_bugs() -> Result<()> {
     }
     choose(None);
     for bug in EXPORT_BUGS {
-        let mut cluster = TestCluster::unstarted(1, &[], None)?;
-        cluster.set_launcher(
-            1,
-            vec!["env".to_owned(), format!("IPAM_PLANTED_BUG={}", bug.name())],
-        );
-        let (cluster, mut failures) = (cluster.start_and_wait().await?, Vec::new());
+        let (cluster, mut failures) = (start_node_with(bug).await?, Vec::new());
         // The test `random` copies such histories without a bug.
         for seed in 0..SEEDS_PER_BUG_MAX {
             if failures.is_empty() {
@@ -165,6 +167,56 @@ async fn random_histories_find_planted_bugs() -> Result<()> {
         ensure!(!failures.is_empty(), "{} was not found", bug.name());
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(debug_assertions), ignore = "needs debug assertions")]
+async fn greedy_tenant_stops_a_node_that_refuses_large_pages() -> Result<()> {
+    let cluster = start_node_with(USER_BUGS[0]).await?;
+    let mut greedy = GreedyTenant::new(&cluster.addresses(), u32::MAX, StdRng::seed_from_u64(1))?;
+    // A fault test reaches this command after minutes. The node exits at its next checkpoint.
+    let report = api::routes::operation("recovery_report").context("the route")?;
+    let has_stopped = || {
+        ready(
+            cluster
+                .node_output(1)
+                .contains("the record takes")
+                .then_some(()),
+        )
+    };
+    let stopped = wait::until("the node stops", Duration::from_mins(2), has_stopped);
+    let sending = async {
+        greedy.send_series(report, SERIES_LENGTH_MAX).await?;
+        pending().await
+    };
+    tokio::select! {
+        stopped = stopped => stopped,
+        failed = sending => failed,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(debug_assertions), ignore = "needs debug assertions")]
+async fn reader_finds_pages_that_ignore_moves() -> Result<()> {
+    let cluster = start_node_with(USER_BUGS[1]).await?;
+    let mut reader = ListReader::new(&cluster.addresses(), StdRng::seed_from_u64(1));
+    for list in PagedList::all().iter().cycle().take(100) {
+        let listing = reader.page_through(list).await?.context("a listing")?;
+        let what = HistoryEvent::Listed(listing);
+        let verdict = checkers::run_all_checkers(&[HistoryLine { at_us: 0, what }]);
+        if verdict.failed_checkers().contains(&"complete_lists") {
+            return Ok(());
+        }
+    }
+    bail!("every listing was complete")
+}
+
+/// Starts a single node in which this bug is planted.
+async fn start_node_with(bug: Bug) -> Result<TestCluster> {
+    let mut cluster = TestCluster::unstarted(1, &[], None)?;
+    let variable = format!("IPAM_PLANTED_BUG={}", bug.name());
+    cluster.set_launcher(1, vec!["env".to_owned(), variable]);
+    cluster.start_and_wait().await
 }
 
 #[test]

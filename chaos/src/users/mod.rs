@@ -6,5 +6,5 @@ mod greedy;
 mod reader;
 mod session;
 
-pub use greedy::{GreedyTenant, tenant_commands};
+pub use greedy::{GreedyTenant, SERIES_LENGTH_MAX, tenant_commands};
 pub use reader::{ListReader, PagedList};

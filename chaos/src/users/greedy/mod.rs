@@ -20,9 +20,9 @@ use tokio::time::{Instant, sleep_until};
 use super::session::{Answer, Session};
 use requests::GreedyRequests;
 
-/// A series of one command ends after this many repetitions, or when it has cost this many bytes. Both are enough to
-/// grow one record beyond 16 MiB.
-const SERIES_LENGTH_MAX: usize = 300;
+/// A series of one command ends after this many repetitions, which are enough to grow one record beyond 16 MiB.
+pub const SERIES_LENGTH_MAX: usize = 300;
+/// A series also ends when it has cost this many bytes.
 const SERIES_BYTES_MAX: usize = 24 << 20;
 /// A series ends after this many refusals in a row.
 const REFUSALS_MAX: usize = 3;

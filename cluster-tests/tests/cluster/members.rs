@@ -228,11 +228,8 @@ async fn api_port_as_a_members_address_is_refused_without_waiting() -> Result<()
             ] {
                 let arguments = format!("{command} --address {}", cluster.address(id));
                 let refused = run_ipamctl_cluster(&cluster, 1, &arguments).await;
-                let message = format!("{refused:?}");
-                ensure!(
-                    refused.is_err() && message.contains("not the peer port"),
-                    "{message}"
-                );
+                let message = refused.as_ref().err().map_or_default(ToString::to_string);
+                ensure!(message.contains("not the peer port"), "{message}");
                 ensure!(!message.contains("waiting"), "{message}");
             }
         }

@@ -151,7 +151,7 @@ async fn only_a_leader_with_a_trusted_certificate_stops_a_second_cluster() -> Re
         let metrics = String::from_utf8_lossy(&metrics);
         let line = metrics
             .lines()
-            .find(|line| line.contains("plaintext") && line.contains("\"peers\""))?;
+            .find(|line| line.starts_with("ipam_plain_connections_total{port=\"peers\""))?;
         (line.rsplit(' ').next()?.parse::<u64>().ok()? >= 8).then_some(())
     })
     .await?;

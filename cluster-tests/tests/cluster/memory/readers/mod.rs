@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::http::Connection;
 use cluster_tests::quick_or_full;
 use cluster_tests::requirements::print_uncaptured;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
@@ -49,6 +49,8 @@ async fn a_node_survives_many_connections_with_unfinished_headers() -> Result<()
             stream.write_all(unfinished.as_bytes()).await?;
             stalled.push(stream);
         }
+        // The node closes the oldest connection, or resets it, to make room for the others.
+        stalled[0].read_to_end(&mut Vec::new()).await.ok();
         // This request is served after the node has read the earlier connections.
         let mut connection = Connection::new(node.address).with_deadline(super::WAIT_TIMEOUT);
         connection

@@ -5,34 +5,43 @@ use std::time::Duration;
 
 use super::{ClientOp, Reply};
 
-/// A holder of one lease.
+/// The number of leases that a holder renews in turn. An overdue lease can be renewed until the leader ends it, so a
+/// holder with a single lease would usually hide an outage that the cluster has counted.
+const LEASE_COUNT: usize = 5;
+
+/// A holder of a few leases.
 #[derive(Debug)]
 pub struct LeaseHolder {
     name: String,
     pool: &'static str,
-    /// The generation of the holder's allocation; `None` while it has none.
-    generation: Option<u64>,
+    /// The generation of each lease's allocation; `None` while that lease has no block.
+    generations: [Option<u64>; LEASE_COUNT],
+    /// The lease of the last request.
+    current: usize,
 }
 
 impl LeaseHolder {
-    /// The length of the lease. It is shorter than the faults that stop all followers.
+    /// The length of a lease. It is shorter than the faults that stop all followers.
     pub const TTL_SECONDS: u32 = 4;
     /// The pause between a response and the next request.
     pub const PAUSE: Duration = Duration::from_millis(150);
 
-    /// A holder that has no block yet.
+    /// A holder that has no block yet. The names of its claims start with `name`.
     pub fn new(name: String, pool: &'static str) -> Self {
         Self {
             name,
             pool,
-            generation: None,
+            generations: [None; LEASE_COUNT],
+            current: 0,
         }
     }
 
-    /// A renewal, or a claim if the holder has no block.
-    pub fn next_op(&self) -> ClientOp {
-        let (name, ttl_ms) = (self.name.clone(), u64::from(Self::TTL_SECONDS) * 1_000);
-        match self.generation {
+    /// A renewal of the next lease, or a claim if that lease has no block.
+    pub fn next_op(&mut self) -> ClientOp {
+        self.current = (self.current + 1) % LEASE_COUNT;
+        let name = format!("{}-{}", self.name, self.current);
+        let ttl_ms = u64::from(Self::TTL_SECONDS) * 1_000;
+        match self.generations[self.current] {
             Some(generation) => ClientOp::Renew {
                 name,
                 generation,
@@ -49,7 +58,7 @@ impl LeaseHolder {
 
     /// Takes the response to the last request.
     pub fn record_reply(&mut self, reply: &Reply) {
-        self.generation = match reply {
+        self.generations[self.current] = match reply {
             Reply::Holds { generation, .. } | Reply::Renewed { generation, .. } => {
                 Some(*generation)
             }

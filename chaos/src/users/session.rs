@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// How long a request may be repeated without an answer. It is longer than any round of faults.
+/// How long requests may be repeated without an answer. It is longer than any round of faults.
 const SILENCE_MAX: Duration = Duration::from_mins(3);
 
 /// Connections to all nodes.
@@ -22,6 +22,8 @@ pub(super) struct Session {
     pub(super) random: StdRng,
     /// The newest revision that a node has shown.
     pub(super) revision: u64,
+    /// When the first request since the last answer was sent.
+    silent_since: Option<Instant>,
 }
 
 /// A response that the cluster has decided: a success or a refusal.
@@ -45,49 +47,53 @@ impl Session {
             connections: nodes.iter().map(connect).collect(),
             random,
             revision: 0,
+            silent_since: None,
         }
     }
 
     /// Repeats a request until a node answers it.
     pub(super) async fn send(&mut self, method: &str, path: &str, body: &Value) -> Result<Answer> {
-        let started = Instant::now();
         loop {
-            if let Some(answer) = self.send_once(method, path, body).await? {
+            if let Some(answer) = self.send_at_most_once(method, path, body).await? {
                 return Ok(answer);
             }
-            ensure!(
-                started.elapsed() < SILENCE_MAX,
-                "no node answers {method} {path}"
-            );
-            sleep(RETRY_DELAY).await;
         }
     }
 
-    /// Sends a request to one node. Returns `None` if the node or the cluster is unavailable.
+    /// Repeats a request for as long as it certainly has no effect. Returns `None` if its outcome is unknown.
     ///
     /// # Errors
-    /// The node reports an internal error, which no request may cause.
-    pub(super) async fn send_once(
+    /// A node reports an internal error, which no request may cause, or the cluster has stopped answering.
+    pub(super) async fn send_at_most_once(
         &mut self,
         method: &str,
         path: &str,
         body: &Value,
     ) -> Result<Option<Answer>> {
-        let node = self.random.random_range(..self.connections.len());
-        let Ok(reply) = self.connections[node].call(method, path, body).await else {
-            return Ok(None);
-        };
-        ensure!(reply.status != 500, "{method} {path}: {}", reply.json());
-        if [408, 429, 503, 504].contains(&reply.status) {
-            return Ok(None);
+        loop {
+            let silent_since = *self.silent_since.get_or_insert_with(Instant::now);
+            let is_patient = silent_since.elapsed() < SILENCE_MAX;
+            ensure!(is_patient, "no node answers {method} {path}");
+            let node = self.random.random_range(..self.connections.len());
+            let connection = &mut self.connections[node];
+            if connection.open().await.is_ok() {
+                let reply = connection.call(method, path, body).await;
+                let Some(reply) = reply.ok().filter(|it| it.status != 504) else {
+                    return Ok(None);
+                };
+                ensure!(reply.status != 500, "{method} {path}: {}", reply.json());
+                if ![408, 429, 503].contains(&reply.status) {
+                    let revision = reply.header_number("ipam-revision").unwrap_or(0);
+                    (self.revision, self.silent_since) = (self.revision.max(revision), None);
+                    return Ok(Some(Answer {
+                        status: reply.status,
+                        body: reply.json(),
+                        body_bytes: reply.body.len(),
+                    }));
+                }
+            }
+            sleep(RETRY_DELAY).await;
         }
-        let revision = reply.header_number("ipam-revision").unwrap_or(0);
-        self.revision = self.revision.max(revision);
-        Ok(Some(Answer {
-            status: reply.status,
-            body: reply.json(),
-            body_bytes: reply.body.len(),
-        }))
     }
 
     /// Deletes a tenant with its pools, as far as the cluster allows. `pools` may name pools that no longer exist.

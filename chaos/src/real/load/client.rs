@@ -74,7 +74,7 @@ impl WorkloadClient {
         }
     }
 
-    /// Holds one lease until it is stopped.
+    /// Renews leases until it is stopped.
     pub(super) async fn hold_lease(mut self, mut holder: LeaseHolder, stop: CancellationToken) {
         while !stop.is_cancelled() {
             if let Some(reply) = self.perform(&holder.next_op()).await {

@@ -108,7 +108,11 @@ impl RunningWorkload {
             GREEDY_BYTES_PER_SECOND,
             StdRng::from_rng(random),
         )?;
-        workload.spawn_user("the greedy tenant", recorder, greedy.run());
+        let progress = recorder.clone();
+        let on_series = move |id: &str| {
+            progress.print_progress(&format!("  the greedy tenant has repeated {id}"))
+        };
+        workload.spawn_user("the greedy tenant", recorder, greedy.run(on_series));
         let mut lists = PagedList::all();
         lists.shuffle(random);
         let reader = ListReader::new(&addresses, StdRng::from_rng(random));

@@ -63,17 +63,19 @@ impl GreedyTenant {
         })
     }
 
-    /// Sends a series of each command, in random order, again and again.
+    /// Sends a series of each command, in random order, again and again. Calls `on_series` with the ID of the route
+    /// after each series.
     ///
     /// # Errors
     /// A node reports an internal error, or the cluster has stopped answering.
-    pub async fn run(mut self) -> Result<()> {
+    pub async fn run(mut self, on_series: impl Fn(&str)) -> Result<()> {
         let mut commands: Vec<_> = tenant_commands().collect();
         loop {
             commands.shuffle(&mut self.session.random);
             for command in &commands {
                 let started = Instant::now();
                 self.send_series(command, SERIES_LENGTH_MAX).await?;
+                on_series(command.id);
                 self.delete_tenants_older_than(started - TENANT_LIFETIME)
                     .await?;
             }

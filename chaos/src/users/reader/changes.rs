@@ -156,7 +156,9 @@ impl ChangingTenant {
                 ("PATCH", format!("{kind}/{FIXED_NAME}"), body)
             }
         };
-        let answer = session.send_once(method, &self.path(&path), &body).await?;
+        let answer = session
+            .send_at_most_once(method, &self.path(&path), &body)
+            .await?;
         Ok(answer.is_some())
     }
 

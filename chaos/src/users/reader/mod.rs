@@ -23,7 +23,7 @@ pub use lists::PagedList;
 /// Maximum number of changes during one listing. Later pages follow at once, so that a long list ends.
 const CHANGES_PER_LISTING_MAX: usize = 10;
 /// The number of listings after which the reader starts again with a new tenant.
-const LISTINGS_PER_TENANT: u64 = 4;
+const LISTINGS_PER_TENANT: u64 = 8;
 
 /// The client.
 #[derive(Debug)]

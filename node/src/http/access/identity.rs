@@ -94,3 +94,46 @@ pub(crate) struct ProxiedUser {
     pub(crate) name: String,
     pub(crate) groups: Vec<String>,
 }
+
+#[cfg(test)]
+mod tests {
+    use allocator::access::{Bearer, CredentialSpec, Role, TokenHash};
+
+    use super::*;
+
+    #[test]
+    fn command_carries_the_bindings_that_make_its_caller_an_operator_elsewhere() {
+        let name = |text| Name::new(text).unwrap();
+        let binding = |id, role, tenant| {
+            let tenant = Some(name(tenant));
+            let spec = CredentialSpec {
+                name: name("binding"),
+                bearer: Bearer::Token(TokenHash([0; 32])),
+                grants: vec![Grant::Role { role, tenant }],
+                ends_at_ms: None,
+            };
+            Held {
+                id,
+                spec: spec.into(),
+                used_at_ms: None,
+            }
+        };
+        let caller = CallerIdentity {
+            actor: "caller".into(),
+            credentials: vec![
+                binding(1, Role::User, "guest"),
+                binding(2, Role::Operator, "provider"),
+                binding(3, Role::User, "provider"),
+            ],
+            node: None,
+            ends_at_ms: None,
+        };
+        let (own, guest) = (&caller.credentials[0], name("guest"));
+        let others = |version| {
+            caller
+                .presented_credential(own, Some(&guest), version)
+                .others
+        };
+        assert_eq!((others(8), others(9)), (vec![], vec![2]));
+    }
+}

@@ -120,7 +120,8 @@ fn plan_changes_and_their_previews_cannot_make_a_pool_too_large() {
 #[test]
 fn ordinary_reports_of_the_largest_kubernetes_cluster_fit() {
     // A report costs what all earlier ones cost, so the quick run puts the same bytes into fewer hosts.
-    let hosts = scale_test_count(u32::try_from(REPORTS_MAX).unwrap()) as usize;
+    let is_full = u64::from(scale_test_count(5_000)) == REPORTS_MAX;
+    let hosts = if is_full { 5_000 } else { 100 };
     let host_name = |number: usize| format!("{number:x>100}");
     let gateway = (
         name(&"p".repeat(63)),

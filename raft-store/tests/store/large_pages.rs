@@ -12,7 +12,8 @@ use raft_store::{Store, StoreOptions};
 
 use crate::world::{
     DATA_DIR, SimHost, append_and_apply, build_snapshot, build_snapshot_up_to, create_tenant,
-    deliver_snapshot_bytes, log_entry, log_id, run_simulated_process, state_digest,
+    deliver_snapshot_bytes, log_entry, log_id, run_simulated_process, scale_test_count,
+    state_digest,
 };
 
 fn open_without_periodic_checkpoints(host: &SimHost) -> Store {
@@ -23,7 +24,12 @@ fn open_without_periodic_checkpoints(host: &SimHost) -> Store {
     host.open_with(options).expect("the directory opens")
 }
 
-/// Fills the first page of tenants with more than 64 MiB of reports, in a state version that allows it.
+/// The size of the page, in MiB. The quick run only exceeds the 16 MiB at which 0.7.0 stopped.
+fn page_mib() -> u64 {
+    scale_test_count(68)
+}
+
+/// Fills the first page of tenants with more than [`page_mib`] of reports, in a state version that allows it.
 async fn fill_one_page(store: &mut Store) {
     let name = |text: &str| Name::new(text).expect("it is a name");
     let tenants: Vec<String> = (0..8).map(|number| format!("t{number}")).collect();
@@ -43,7 +49,7 @@ async fn fill_one_page(store: &mut Store) {
         other_host_ids: vec![long; HOST_DETAILS_MAX],
         first_install: false,
     };
-    for index in 2..=66 {
+    for index in 2..page_mib() + 2 {
         let reports = tenants.iter().map(|tenant| RecoveryReport {
             tenant: name(tenant),
             node: name(&format!("host-{index}")),
@@ -75,7 +81,11 @@ fn huge_page_survives_a_checkpoint_a_snapshot_transfer_and_a_backup() {
 
         let snapshot = build_snapshot(&mut store).await;
         let bytes = host.read_file(snapshot.snapshot.path());
-        assert!(bytes.len() > 64 << 20, "{} bytes", bytes.len());
+        assert!(
+            bytes.len() as u64 > page_mib() << 20,
+            "{} bytes",
+            bytes.len()
+        );
         let other = open_without_periodic_checkpoints(&receiver);
         let file = other.control.snapshot_create().expect("there is room");
         file.write_at(0, &bytes).expect("the disk is sound");

@@ -134,7 +134,11 @@ async fn check_node_stopped_by(greed: Greed) -> Result<()> {
     for restarts in [true, false] {
         let exited = cluster.take_process(1)?.wait_for_exit(WAIT_TIMEOUT).await?;
         ensure!(!exited.success(), "{exited}");
-        ensure!(cluster.log(1).contains("at most 16777216 are allowed"));
+        ensure!(
+            cluster
+                .node_output(1)
+                .contains("at most 16777216 are allowed")
+        );
         if restarts {
             cluster.start(1)?;
         }

@@ -154,8 +154,9 @@ rules! {
     /// Only an operator of the pool's tenant recovers a block that another tenant has in the backup. Before, any caller
     /// that could claim from the pool replaced that tenant's claim or host block.
     RecoveryRespectsTenants => 9,
-    /// A claim's allocation keeps its ID through a rename, handover or growth, because the ID orders searches. Page
-    /// tokens include their listing. Before, the allocation got the lowest vacant ID, and a token had only a key.
+    /// A claim's allocation keeps its ID through a rename, handover or growth, because the ID orders searches. A move
+    /// to a returned block sets the origin, and page tokens include their listing.
+    /// Before, the allocation got the lowest vacant ID, and a token had only a key.
     ListingsKeepTheirOrder => 9,
     /// The clock records a leader's outage, so that a correction of wall time does not date the events before that
     /// outage by counting back. Before, only a change of leader was known as a gap in the log clock.

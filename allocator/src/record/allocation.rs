@@ -164,9 +164,8 @@ impl Allocation {
 
     /// Whether the allocation continues an earlier one of its claim, after a rename, move, handover or growth.
     pub(crate) fn is_successor(&self) -> bool {
-        self.lifecycle().is_some_and(|lifecycle| {
-            lifecycle.origin.is_some() || (lifecycle.returned.is_some() && !self.returned)
-        })
+        self.lifecycle()
+            .is_some_and(|lifecycle| lifecycle.continues_claim(self.returned))
     }
 
     /// The revision at which this generation was allocated.

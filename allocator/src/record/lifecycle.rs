@@ -33,7 +33,8 @@ pub(crate) struct Lifecycle {
     /// still matches.
     #[serde(with = "crate::versioned::v4")]
     pub(crate) grown_from: Option<u8>,
-    /// The claim's first allocation, if the claim has since grown, been handed over or been renamed.
+    /// The claim's first allocation, if the claim has since grown, been handed over or been renamed. It is the
+    /// allocation itself if the claim has moved to a block that returned to its owner.
     #[serde(with = "crate::versioned::v5")]
     pub(crate) origin: Option<Box<ClaimOrigin>>,
 }
@@ -92,6 +93,11 @@ impl Lease {
 }
 
 impl Lifecycle {
+    /// Whether the allocation began with a rename, move, handover or growth. `is_returned` is the allocation's flag.
+    pub(crate) fn continues_claim(&self, is_returned: bool) -> bool {
+        self.origin.is_some() || (self.returned.is_some() && !is_returned)
+    }
+
     /// The generation of the claim's first allocation, if the claim has since grown, been handed over or been renamed.
     pub(crate) fn origin_generation(&self) -> Option<u64> {
         Some(self.origin.as_ref()?.generation)

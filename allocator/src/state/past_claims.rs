@@ -53,7 +53,9 @@ impl<'s> ClaimRecord<'s> {
             id_before_move: None,
             generation: ended.generation,
             origin: ended.origin_generation(),
-            is_moved: !ended.returned && ended.lifecycle().is_some_and(|it| it.returned.is_some()),
+            is_moved: ended
+                .lifecycle()
+                .is_some_and(|it| it.continues_claim(ended.returned)),
         })
     }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::access::{Bearer, PresentedCredential, TokenHash};
 use allocator::answer::Rejection;
-use allocator::command::{Command, Entry, Envelope, Position, Stamp};
+use allocator::command::{ClaimRelease, Command, Entry, Envelope, Position, Stamp};
 use allocator::filter::{AllocationFilter, ClaimFilter, PoolFilter};
 use allocator::history::{HistoryFilter, HoldingView};
 use allocator::listing::{Cursor, PageError};
@@ -64,12 +64,16 @@ struct OpenListing {
     reader: Reader,
     throughout: BTreeSet<Row>,
     listed: Vec<Row>,
+    /// The length of [`World::log`] when the listing began.
+    log_start: usize,
 }
 
 #[derive(Default)]
 struct World {
     state: State,
     entries: u64,
+    /// The commands that have changed the state, for the report of a failure.
+    log: Vec<Command>,
     /// The first row of each object that has had several.
     first_rows: BTreeMap<Row, Row>,
 }
@@ -135,7 +139,8 @@ fn check_history(seed: u64) -> usize {
                 .extend(rows.into_iter().map(|row| world.first_row(row)));
             for row in listing.throughout.iter().filter(|_| is_done) {
                 let count = listing.listed.iter().filter(|it| *it == row).count();
-                assert_eq!(count, 1, "{context}: {row:?} in {:?}", listing.listed);
+                let (listed, log) = (&listing.listed, &world.log[listing.log_start..]);
+                assert_eq!(count, 1, "{context}: {row:?} in {listed:?} after {log:?}");
                 checked += 1;
             }
             !is_done
@@ -148,18 +153,19 @@ fn check_history(seed: u64) -> usize {
 impl World {
     fn apply(&mut self, command: Command) {
         let (claims, pools) = (self.all_claims(), self.all_pools());
-        let is_succession = matches!(
-            command,
-            Command::ClaimRename(_)
-                | Command::ClaimMove(_)
-                | Command::ClaimHandover(_)
-                | Command::ClaimGrow(_)
-        );
+        let replaced = match &command {
+            Command::ClaimRename(it) => Some(it.generation),
+            Command::ClaimMove(it) => Some(it.generation),
+            Command::ClaimHandover(it) => Some(it.generation),
+            Command::ClaimGrow(it) => Some(it.generation),
+            _ => None,
+        };
+        let revision = self.state.revision();
         self.entries += 1;
         let admin = self.state.credential_of(&Bearer::Token(TokenHash([1; 32])));
         let commands = vec![Envelope {
             credential: admin.map(|it| PresentedCredential::new(it.id)),
-            ..Envelope::of_node(command)
+            ..Envelope::of_node(command.clone())
         }];
         let (index, mono_ms) = (self.entries, self.entries * 1_000);
         let stamp = Stamp {
@@ -176,12 +182,15 @@ impl World {
             },
             &Entry { stamp, commands },
         );
-        self.follow_claims(&claims, is_succession);
+        self.log
+            .extend((self.state.revision() > revision).then_some(command));
+        self.follow_claims(&claims, replaced);
         self.follow_pools(&pools);
     }
 
-    /// Links each new generation to the one that it continues, as a claim and as a block.
-    fn follow_claims(&mut self, before: &[ClaimView], is_succession: bool) {
+    /// Links each new generation to the one that it continues, as a claim and as a block. `replaced` is the
+    /// generation that the command has renamed, moved, handed over or grown.
+    fn follow_claims(&mut self, before: &[ClaimView], replaced: Option<u64>) {
         let after = self.all_claims();
         let is_in = |all: &[ClaimView], claim: &ClaimView, is_same_phase: bool| {
             let mut same = all.iter().filter(|it| it.generation == claim.generation);
@@ -189,6 +198,7 @@ impl World {
         };
         for new in after.iter().filter(|it| !is_in(before, it, false)) {
             for old in before.iter().filter(|it| !is_in(&after, it, true)) {
+                let is_succession = replaced == Some(old.generation);
                 if is_succession {
                     self.link(Row::Claim(old.generation), Row::Claim(new.generation));
                 }
@@ -268,6 +278,7 @@ impl World {
             reader: list.reader(),
             throughout: self.whole_list(&list),
             listed: Vec::new(),
+            log_start: self.log.len(),
             list,
         }
     }
@@ -289,7 +300,7 @@ impl World {
         };
         let own = target(pool.spec.name.clone());
         let body = |value: serde_json::Value| value.to_string().into_bytes();
-        let command = match random.random_range(0..16) {
+        let command = match random.random_range(0..18) {
             0..=1 => PoolRename::parse(&body(json!({ "name": name })), own),
             2 => PoolSplit::parse(&body(json!({ "prefixLength": cidr.length() + 1 })), own),
             3 => PoolMerge::parse(&body(json!({ "pools": [other.name] })), own),
@@ -304,8 +315,11 @@ impl World {
             }
             6..=9 => {
                 let from = json!({ "tenant": other.tenant, "name": other.name });
-                let claim =
-                    json!({ "name": name, "pool": from, "prefixLength": cidr.family().bits() });
+                // Claims of one owner get each other's released blocks, also by a move.
+                let claim = json!({
+                    "name": name, "pool": from, "prefixLength": cidr.family().bits(),
+                    "owner": random.random_bool(0.5).then_some("shared"), "graceSeconds": 100,
+                });
                 let naming = Naming {
                     idempotency_key: None,
                     random: &|| 0,
@@ -322,6 +336,11 @@ impl World {
                         tenant,
                         old,
                     ),
+                    16.. => Ok(Command::ClaimRelease(ClaimRelease {
+                        tenant: tenant.clone(),
+                        name: old.clone(),
+                        generation: None,
+                    })),
                     11..=12 => ClaimMove::parse(
                         &body(json!({ "pool": other.name, "generation": generation })),
                         tenant,

@@ -105,7 +105,7 @@ async fn an_archive_has_every_holder_although_a_pool_is_renamed_during_its_snaps
     let mut connection = Connection::new(cluster.address(1));
     terminal.run_ok(
         "acme",
-        "cluster settings --events-max-count 1000; pool create n --cidr 10.1.0.0/16",
+        "cluster settings --events-max-count 1000 --yes; pool create n --cidr 10.1.0.0/16",
     )?;
     let claim = |number| json!({ "createClaim": { "name": format!("n{number}"), "pool": "n" } });
     let batch = json!({ "atomic": true, "operations": Vec::from_iter((0..1_000).map(claim)) });

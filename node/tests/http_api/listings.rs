@@ -258,8 +258,3 @@ async fn page_tokens_of_the_previous_release_continue_a_list() {
         .await;
     assert_eq!(page.body["items"].as_array().unwrap().len(), 15, "{page:?}");
 }
-
-#[test]
-fn tmp_openapi() {
-    std::fs::write("../target/openapi.generated", api::openapi::generate()).unwrap();
-}

@@ -32,8 +32,8 @@ use crate::state::validation::{
 };
 use crate::state::views::claims::{claim_not_found_rejection, claim_view_by_id, ended_claim_view};
 use crate::types::{
-    ClaimMove, ClaimRename, ClaimSpec, EventKind, FreedBy, LABELS_MAX, Manager, Name, Outcome,
-    Phase, PoolRef, Prefix, Rejection,
+    ClaimMove, ClaimOrigin, ClaimRename, ClaimSpec, EventKind, FreedBy, LABELS_MAX, Manager, Name,
+    Outcome, Phase, PoolRef, Prefix, Rejection,
 };
 
 use super::record::optional_fields_from_spec;
@@ -145,8 +145,16 @@ pub(crate) fn claim_move(txn: &mut Txn<'_>, request: &ClaimMove) -> Result<Outco
         let id = claim_find(store, tenant, &spec.name);
         let id = id.expect("the claim was just created");
         let mut after = store.allocation(id).clone();
+        // A block that has returned to the claim's owner looks like a new claim's. The origin marks it as moved to.
+        let needs_mark =
+            after.returned && store.is_rule_active(VersionedRule::ListingsKeepTheirOrder);
+        let origin = ClaimOrigin {
+            generation: after.generation,
+            allocated_at_ms: after.allocated_at_ms,
+        };
         let lifecycle = Lifecycle {
             returned: Some(past),
+            origin: needs_mark.then(|| Box::new(origin)),
             ..after.lifecycle_copy_for_update()
         };
         if let Holder::Claim(claim) = &mut after.holder {

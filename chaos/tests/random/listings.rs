@@ -32,6 +32,8 @@ use crate::commands::seed_range;
 
 const STEPS: u64 = 500;
 const LISTINGS_AT_ONCE: usize = 12;
+/// A history in which a part of a split gets the ID of a pool that had the same addresses in another tenant.
+const SEED_WITH_REUSED_POOL_ID: u64 = 43;
 
 /// What identifies an item in one state.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,7 +82,8 @@ struct World {
 
 #[test]
 fn a_listing_has_each_lasting_object_once_whatever_changes_between_its_pages() {
-    let counts = seed_range(quick_or_full(6, 60)).map(check_history);
+    let seeds = seed_range(quick_or_full(3, 60)).chain([SEED_WITH_REUSED_POOL_ID]);
+    let counts = seeds.map(check_history);
     assert!(counts.sum::<usize>() > 0, "no listing had an object");
 }
 
@@ -94,7 +97,7 @@ fn check_history(seed: u64) -> usize {
     };
     let versions =
         (rules::FIRST + 1..=rules::NEWEST).map(|version| Command::ActivateVersion { version });
-    let retention = (seed % 6 == 5).then(|| {
+    let retention = (seed % 6 == 2).then(|| {
         Command::SettingsEdit(SettingsEdit {
             events_max_age_seconds: SettingChange::To(60),
             ..SettingsEdit::default()

@@ -206,7 +206,9 @@ impl<'s> PoolOrder<'s> {
         let store = self.step.store;
         // A pool that already had these addresses, and was no ancestor, cannot have got the allocations.
         let may_have_got = |(cidr, other): &(Prefix, PoolId)| {
-            let then = self.revision.and_then(|it| pool_at(store, *other, it));
+            // A newer pool may have the ID of one that was deleted.
+            let existed = |revision: &u64| store.pool(*other).created_revision <= *revision;
+            let then = (self.revision.filter(existed)).and_then(|it| pool_at(store, *other, it));
             then.is_none_or(|(_, it)| it.depth < pool.depth || it.block_containing(*cidr).is_none())
         };
         let mut rows = BTreeSet::new();

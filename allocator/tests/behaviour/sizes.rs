@@ -119,9 +119,17 @@ fn plan_changes_and_their_previews_cannot_make_a_pool_too_large() {
 
 #[test]
 fn ordinary_reports_of_the_largest_kubernetes_cluster_fit() {
-    // A report costs what all earlier ones cost, so the quick run puts the same bytes into fewer hosts.
-    let is_full = u64::from(scale_test_count(5_000)) == REPORTS_MAX;
-    let hosts = if is_full { 5_000 } else { 100 };
+    send_reports_of_5_000_hosts_as(100);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn at_full_size_ordinary_reports_of_the_largest_kubernetes_cluster_fit() {
+    send_reports_of_5_000_hosts_as(usize::try_from(REPORTS_MAX).unwrap());
+}
+
+/// Each report hashes all earlier ones again, so a quick test puts the same bytes into fewer `hosts`.
+fn send_reports_of_5_000_hosts_as(hosts: usize) {
     let host_name = |number: usize| format!("{number:x>100}");
     let gateway = (
         name(&"p".repeat(63)),

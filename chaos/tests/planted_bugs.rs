@@ -32,8 +32,8 @@ const USER_BUGS: [Bug; 2] = [Bug::LargePagesAreRefused, Bug::PagesIgnoreMoves];
 /// The bugs that the simulation detects, each with the first seed to try and the expected message.
 const SIMULATION_BUGS: [(Bug, u64, &str);
     Bug::ALL.len() - GATEWAY_BUGS.len() - EXPORT_BUGS.len() - USER_BUGS.len()] = [
-    (Bug::AcknowledgedBeforeSync, 4, "the log has lost its end"),
-    (Bug::VoteNotSynced, 3, "votes are kept"),
+    (Bug::AcknowledgedBeforeSync, 1, "the log has lost its end"),
+    (Bug::VoteNotSynced, 13, "votes are kept"),
     (Bug::PurgedForgotten, 2, "the log cannot be used"),
     (Bug::AppliedTwice, 19, "the same state at the same index"),
     (Bug::LastCommandSkipped, 4, "what was acknowledged stays"),
@@ -47,12 +47,12 @@ const SIMULATION_BUGS: [(Bug, u64, &str);
         1,
         "the log's clock is not ahead of time",
     ),
-    (Bug::LeaseForgotten, 4, "the applying thread has stopped"),
+    (Bug::LeaseForgotten, 10, "the applying thread has stopped"),
     (Bug::CheckpointSplit, 11, "the same state at the same index"),
     (Bug::ReadWithoutIndex, 1, "reads reach what they must"),
     (Bug::BadChecksumAccepted, 1, "the log cannot be used"),
-    (Bug::WindowAcknowledgedEarly, 14, "what is committed stays"),
-    (Bug::HeartbeatNotAwaited, 6, "reads reach what they must"),
+    (Bug::WindowAcknowledgedEarly, 8, "what is committed stays"),
+    (Bug::HeartbeatNotAwaited, 2, "reads reach what they must"),
     (
         Bug::TimeCountedTwice,
         25,

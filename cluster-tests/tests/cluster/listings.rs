@@ -46,9 +46,9 @@ async fn run_with_writes(
 ) -> Result<String> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let (address, node) = (listener.local_addr()?, cluster.address(1));
-    let (put, writer) = mpsc::channel(1);
+    let (put, terminals) = mpsc::channel(1);
     put.send(IpamctlTerminal::new(cluster)?).await?;
-    let proxy = tokio::spawn(forward(listener, node, writer, (trigger, writes)));
+    let proxy = tokio::spawn(forward(listener, node, terminals, (trigger, writes)));
     let output =
         block_in_place(|| terminal.run_ok("acme", &format!("--endpoint http://{address} {line}")));
     proxy.abort();
@@ -59,7 +59,7 @@ async fn run_with_writes(
 async fn forward(
     listener: TcpListener,
     node: SocketAddr,
-    mut writer: mpsc::Receiver<IpamctlTerminal>,
+    mut terminals: mpsc::Receiver<IpamctlTerminal>,
     (trigger, writes): (&str, &str),
 ) -> Result<()> {
     loop {
@@ -69,7 +69,7 @@ async fn forward(
         let mut buffer = vec![0; 1 << 16];
         while let length @ 1.. = requests.read(&mut buffer).await? {
             if String::from_utf8_lossy(&buffer[..length]).contains(trigger)
-                && let Ok(terminal) = writer.try_recv()
+                && let Ok(terminal) = terminals.try_recv()
             {
                 block_in_place(|| terminal.run_ok("acme", writes))?;
             }

@@ -89,8 +89,8 @@ fn huge_page_survives_a_checkpoint_a_snapshot_transfer_and_a_backup() {
         let other = open_without_periodic_checkpoints(&receiver);
         let file = other.control.snapshot_create().expect("there is room");
         file.write_at(0, &bytes).expect("the disk is sound");
-        let received = other.control.snapshot_receive(snapshot.meta, file).await;
-        received.expect("the snapshot is whole");
+        let stored = other.control.snapshot_receive(snapshot.meta, file).await;
+        stored.expect("the snapshot is whole");
 
         let stream = BackupStream::of(&store.applied).await.expect("it begins");
         let path = store.control.backup_save(stream, "backup");

@@ -17,6 +17,7 @@ pub const RECORD_BYTES_MAX: u64 = 4 << 20;
 
 /// The bytes beyond [`RECORD_BYTES_MAX`] in the records that some writes stored and removed.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_field_names, reason = "units go last")]
 pub(crate) struct Oversize {
     stored_bytes: u64,
     removed_bytes: u64,

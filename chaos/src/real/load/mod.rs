@@ -110,7 +110,7 @@ impl RunningWorkload {
         )?;
         let progress = recorder.clone();
         let on_series = move |id: &str| {
-            progress.print_progress(&format!("  the greedy tenant has repeated {id}"))
+            progress.print_progress(&format!("  the greedy tenant has repeated {id}"));
         };
         workload.spawn_user("the greedy tenant", recorder, greedy.run(on_series));
         let mut lists = PagedList::all();

@@ -49,7 +49,7 @@ pub struct Clock {
     /// jump.
     #[serde(with = "crate::versioned::v4")]
     before_jump: Option<Instant>,
-    /// The log clock time at which the entries' wall time last ran ahead of the log clock, as it does in an outage.
+    /// The log clock time just before the entries' wall time last ran ahead of the log clock, as it does in an outage.
     #[serde(with = "crate::versioned::v9")]
     last_gap_ms: u64,
 }
@@ -101,7 +101,7 @@ impl Clock {
         let passed_ms = stamp_ms(self).saturating_sub(stamp_ms(before));
         let counted_ms = self.now_ms.saturating_sub(before.now_ms);
         if passed_ms.saturating_sub(counted_ms) > CLOCK_JITTER_MAX_MS {
-            self.last_gap_ms = self.now_ms;
+            self.last_gap_ms = before.now_ms;
         }
     }
 

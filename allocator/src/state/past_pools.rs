@@ -103,6 +103,18 @@ pub(super) fn pool_of_claim_at<'s>(
     block: Prefix,
     revision: u64,
 ) -> Option<PoolAt<'s>> {
+    // Skip the walk through each change if the claim was in the same pool, which may have been renamed many times.
+    let former = former_pool_of_block(
+        store,
+        ((id, pool), pool.replanned_revision),
+        block,
+        revision,
+    );
+    if former.is_some_and(|(former, then)| {
+        former == id && then.created_revision == pool.created_revision
+    }) {
+        return pool_at(store, id, revision);
+    }
     let ring = &store.tables().replaced;
     while pool.replanned_revision > revision {
         let (change, earlier) = (

@@ -17,7 +17,7 @@ use ctl_core::failure::CliError;
 use ipam_types::command::FormerUse;
 use ipam_types::legacy;
 use ipam_types::name::Name;
-use ipam_types::prefix::Address;
+use ipam_types::prefix::{Address, Prefix};
 use ipam_types::view::Purpose;
 use serde_json::{Value, json};
 
@@ -45,6 +45,8 @@ pub(super) struct ClaimExport<'a> {
     own_counts: BTreeMap<String, u64>,
     /// The tenant's blocks that both lists lacked; `None` until the allocations have been compared.
     missing: Option<Vec<Allocation>>,
+    /// The CIDRs of the blocks that were missing.
+    missing_cidrs: BTreeSet<Prefix>,
     /// The rows for other tenants' blocks.
     reservations: Vec<Value>,
 }
@@ -73,6 +75,7 @@ impl<'a> ClaimExport<'a> {
             revisions: None,
             own_counts: BTreeMap::new(),
             missing: None,
+            missing_cidrs: BTreeSet::new(),
             reservations: Vec::new(),
         }
     }
@@ -85,6 +88,7 @@ impl<'a> ClaimExport<'a> {
                 let filters = phase_filters(&self.filter).into_iter();
                 self.pagers.extend(filters.rev().map(Pager::new));
             }
+            self.missing_cidrs = missing.iter().map(|it| it.cidr.0).collect();
             self.missing = Some(missing);
         }
         let mut page = if let Some(pager) = self.pagers.last_mut() {
@@ -122,7 +126,8 @@ impl<'a> ClaimExport<'a> {
         // After the two lists, a second block under one name is needed only if it has returned. Otherwise it was claimed,
         // or moved to, during the export.
         let is_new_name = self.sent.add(&claim.name);
-        is_new_block && (self.missing.is_none() || is_new_name || status.returned)
+        let is_missing = self.missing_cidrs.contains(&status.allocated_cidr.0);
+        is_new_block && (self.missing.is_none() || (is_missing && (is_new_name || status.returned)))
     }
 
     /// Fetches the claim of the next block that the export lacks.
@@ -187,14 +192,15 @@ impl<'a> ClaimExport<'a> {
             }
             _ => one.tenant.is_some() && one.purpose != Purpose::Reservation,
         };
-        let by_name: BTreeMap<String, &Pool> =
-            pools.iter().map(|it| (it.name.to_string(), it)).collect();
         let is_missing = |one: &Allocation| {
             let name = one.pool.to_string();
-            let former = by_name
-                .get(&name)
-                .into_iter()
-                .flat_map(|pool| names_of_pool(pool));
+            // Find the pools by address, because the allocation's pool may have been renamed since they were listed.
+            let around = pools.iter().filter(|pool| {
+                one.pool.tenant.is_none()
+                    && pool.status.space == one.space
+                    && pool.allocated_cidrs().any(|it| it.contains(one.cidr.0))
+            });
+            let former = around.flat_map(names_of_pool);
             one.claim.is_some()
                 && one.tenant.is_none()
                 && !self.sent.has_block(one, former.chain([name]))

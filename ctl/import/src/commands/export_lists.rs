@@ -38,15 +38,13 @@ impl SentRows {
         self.add((it.cidr.0, &it.pool.tenant, &it.space, child))
     }
 
-    /// Records a claim's block, and returns whether it is new. A rename changes the generation, and a change of the plan
-    /// changes the pool, so either may identify the block.
+    /// Records a claim's block, and returns whether it is new. A rename or return changes the generation, and a change
+    /// of the plan changes the pool, so any of several keys may identify the block.
     pub(super) fn add_block(&mut self, claim: &Claim) -> bool {
-        let status = &claim.status;
-        let (block, pool) = (status.allocated_cidr.0, status.pool.to_string());
-        [
-            self.add((block, status.generation)),
-            self.add((block, pool)),
-        ] == [true; 2]
+        let (status, block) = (&claim.status, claim.status.allocated_cidr.0);
+        let by_generation = self.add((block, status.generation));
+        let by_claim = self.add((block, &claim.name, status.first_allocated_at.0));
+        self.add((block, status.pool.to_string())) && by_generation && by_claim
     }
 
     /// Whether an earlier pass had an allocation's block. `pools` are the names that its pool may have had.

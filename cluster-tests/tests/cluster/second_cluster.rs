@@ -89,7 +89,10 @@ async fn second_cluster_stops_for_the_first_ones_leader_until_the_node_is_replac
     cluster.start_all()?;
     cluster.wait_ready(2).await?;
     let mut replace = Command::new(binary::ipamctl_path()?);
-    replace.args(["--endpoint", &format!("http://{}", cluster.address(2))]);
+    wait_for_reason(&cluster, 1, "ipamctl cluster replace 1").await?;
+    for id in [1, 2] {
+        replace.args(["--endpoint", &format!("http://{}", cluster.address(id))]);
+    }
     let replaced = replace
         .args(["cluster", "replace", "1", "--yes", "--wait=30"])
         .output()?;

@@ -6,7 +6,7 @@ use api::Problem;
 use api::problem::Code;
 use api::requests;
 use api::views::{Cluster, Member, MemberRole};
-use client::{Answer, Error};
+use client::{Answer, Consistency, Error};
 use ctl_core::args::DryRun;
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
@@ -55,7 +55,11 @@ pub(super) async fn member_replace(
         patience,
         destroy,
     } = replace;
-    let cluster = context.client.cluster_show().await?.body;
+    // The empty node may be the first endpoint, and knows no members. Only a member answers a linearizable read, and the
+    // client then stays with that member.
+    let reader = context.client.with_consistency(Consistency::Linearizable);
+    reader.settings_show().await?;
+    let cluster = reader.cluster_show().await?.body;
     let old = cluster.members.into_iter().find(|member| member.id == id);
     let old = old.ok_or_else(|| {
         CliError::NotFound(format!(

@@ -125,12 +125,14 @@ async fn openapi_examples_are_accepted() {
                 .map_or_else(|| value.to_string(), str::to_owned);
             path = path.replace(&format!("{{{part}}}"), &value);
         }
+        // The node connects to a new member, so keep that address on this host.
+        let body = body.to_string().replace("10.0.0.4:7401", "127.0.0.1:1");
         let answer = node
             .send(
                 operation.method.as_str(),
                 &path,
                 crate::harness::JSON_HEADERS,
-                body.to_string(),
+                body,
             )
             .await;
         // The test lacks their prerequisites: a released block, a fourth node, a test clock.

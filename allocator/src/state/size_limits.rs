@@ -18,6 +18,9 @@ use super::store::oversize::RECORD_BYTES_MAX;
 use super::store::txn::Txn;
 use super::validation::count_limit_check;
 
+/// The most that one command may copy, however much memory the nodes have. All other commands wait for the copies.
+const COPIED_BYTES_MAX: u64 = 128 << 20;
+
 /// Runs `change`, which executes `command`. Rolls it back and rejects it if it has made a record too large.
 pub(super) fn with_record_size_check(
     txn: &mut Txn<'_>,
@@ -42,13 +45,16 @@ pub(super) fn with_record_size_check(
 /// Checks the memory that a command adds by copying settings into many pools. The memory alarm is evaluated only
 /// between commands, so one command may add no more than a quarter of the budget, which is about the alarm's reserve.
 pub(super) fn check_copied_bytes(store: &Store, bytes: u64) -> Result<(), Rejection> {
-    match store.memory_budget() {
-        Some(budget) if store.is_rule_active(VersionedRule::SizesAreLimited) => {
-            let limit = (budget.bytes >> 2_u32).max(RECORD_BYTES_MAX);
-            count_limit_check("copiedBytes", bytes, limit)
-        }
-        _ => Ok(()),
+    if !store.is_rule_active(VersionedRule::SizesAreLimited) {
+        return Ok(());
     }
+    let reserve = store.memory_budget().map(|budget| budget.bytes >> 2_u32);
+    let limit = reserve.unwrap_or(u64::MAX);
+    count_limit_check(
+        "copiedBytes",
+        bytes,
+        limit.clamp(RECORD_BYTES_MAX, COPIED_BYTES_MAX),
+    )
 }
 
 /// Whether a command needs no check, because no repetition of it adds much to any record. These commands must work on

@@ -242,6 +242,13 @@ fn records_that_are_too_large_do_not_block_the_end_of_a_recovery() {
 }
 
 #[test]
+fn split_of_a_large_pool_into_many_parts_is_refused_although_memory_is_plenty() {
+    let mut harness = StateHarness::new();
+    harness.create_renamed_pool("p", "10.0.0.0/16", 3);
+    harness.assert_too_many(split("p3", 24), "copiedBytes");
+}
+
+#[test]
 fn one_command_cannot_copy_settings_beyond_the_memory_budget() {
     let mut harness = StateHarness::new();
     harness.apply_in_one_entry(vec![Command::MemoryBudget {

@@ -355,14 +355,18 @@ fn rejection_to_problem(rejection: &Rejection, viewer: Viewer<'_>) -> Problem {
 }
 
 fn too_many_problem(what: &str, count: u64, limit: u64) -> Problem {
-    let items = match what {
-        "recordBytes" => {
-            "bytes in one stored object, such as a pool with its aliases or a tenant with its hosts' reports"
-        }
-        "copiedBytes" => "bytes of settings copied into other pools",
-        other => other,
+    let (items, remedy) = match what {
+        "recordBytes" => (
+            "bytes in one stored object",
+            " Delete aliases of the pool or shorten its lists; for a host's report, send fewer details.",
+        ),
+        "copiedBytes" => (
+            "bytes of settings copied into other pools",
+            " Change fewer pools at once, or shorten the settings.",
+        ),
+        other => (other, ""),
     };
-    problem!(TooMany, "There would be {count} {items}; at most {limit} are allowed.";
+    problem!(TooMany, "There would be {count} {items}; at most {limit} are allowed.{remedy}";
         "what": what, "count": count, "limit": limit)
 }
 

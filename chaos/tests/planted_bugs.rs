@@ -213,7 +213,7 @@ async fn reader_finds_pages_that_ignore_moves() -> Result<()> {
 
 /// Starts a single node in which this bug is planted.
 async fn start_node_with(bug: Bug) -> Result<TestCluster> {
-    let mut cluster = TestCluster::unstarted(1, &[], None)?;
+    let mut cluster = TestCluster::unstarted(1, &["--request-timeout-ms=25000"], None)?;
     let variable = format!("IPAM_PLANTED_BUG={}", bug.name());
     cluster.set_launcher(1, vec!["env".to_owned(), variable]);
     cluster.start_and_wait().await

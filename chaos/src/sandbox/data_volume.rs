@@ -14,10 +14,10 @@ use rustix::fs::FallocateFlags;
 use super::tools::run_command;
 
 /// The size of the disk image. It is sparse, and deleted data is discarded.
-const DISK_IMAGE_SIZE: &str = "1G";
+const DISK_IMAGE_SIZE: &str = "2G";
 const DISK_MOUNT_OPTIONS: &str = "loop,discard";
 /// Room for a few log segments of 64 MiB, and for what is needed while a snapshot replaces them.
-const TMPFS_SIZE_OPTION: &str = "size=768m";
+const TMPFS_SIZE_OPTION: &str = "size=1280m";
 /// The deadline for an exited process to release its files.
 const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The file that fills the disk.

@@ -8,9 +8,9 @@ use cluster_tests::http::Connection;
 use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long requests may be repeated without an answer. It is longer than any round of faults.
 const SILENCE_MAX: Duration = Duration::from_mins(3);
@@ -41,8 +41,9 @@ impl Answer {
 }
 
 impl Session {
-    pub(super) fn new(nodes: &[SocketAddr], random: StdRng) -> Self {
-        let connect = |node: &SocketAddr| Connection::new(*node).with_deadline(RESPONSE_TIMEOUT);
+    /// Creates a session that waits up to `deadline` for each response.
+    pub(super) fn new(nodes: &[SocketAddr], deadline: Duration, random: StdRng) -> Self {
+        let connect = |node: &SocketAddr| Connection::new(*node).with_deadline(deadline);
         Self {
             connections: nodes.iter().map(connect).collect(),
             random,
@@ -76,7 +77,10 @@ impl Session {
             ensure!(is_patient, "no node answers {method} {path}");
             let node = self.random.random_range(..self.connections.len());
             let connection = &mut self.connections[node];
-            if connection.open().await.is_ok() {
+            if matches!(
+                timeout(CONNECT_TIMEOUT, connection.open()).await,
+                Ok(Ok(()))
+            ) {
                 let reply = connection.call(method, path, body).await;
                 let Some(reply) = reply.ok().filter(|it| it.status != 504) else {
                     return Ok(None);

@@ -11,10 +11,15 @@ use rand::rngs::StdRng;
 use serde_json::json;
 use tokio::time::Instant;
 
+/// Keeps outcomes known on a busy host.
+const PATIENT: &str = "--request-timeout-ms=25000";
+
 /// If this fails for a new route, give the route its values in `chaos/src/users/greedy/requests.rs`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn largest_request_of_every_command_is_accepted() -> Result<()> {
-    let cluster = TestCluster::single_node().await?;
+    let cluster = TestCluster::unstarted(1, &[PATIENT], None)?
+        .start_and_wait()
+        .await?;
     let mut greedy = GreedyTenant::new(&cluster.addresses(), u32::MAX, StdRng::seed_from_u64(1))?;
     let mut refused = Vec::new();
     for command in tenant_commands() {
@@ -35,7 +40,7 @@ async fn largest_request_of_every_command_is_accepted() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_list_is_complete_during_changes() -> Result<()> {
-    let cluster = TestCluster::with_flags(STABLE_LEADER_FLAGS).await?;
+    let cluster = TestCluster::with_flags(&[STABLE_LEADER_FLAGS, &[PATIENT]].concat()).await?;
     let mut reader = ListReader::new(&cluster.addresses(), StdRng::seed_from_u64(1));
     let mut lines = Vec::new();
     for _ in 0..quick_or_full(1, 20) {

@@ -95,8 +95,14 @@ impl GreedyRequests {
         Ok((path, body.into()))
     }
 
-    /// Makes the objects of an accepted request the subjects of later requests.
-    pub(super) fn record_success(&mut self, command: &Operation, body: &Value, answer: &Value) {
+    /// Makes the objects of a request the subjects of later requests. Without an `answer`, the request has probably
+    /// taken effect.
+    pub(super) fn record_effect(
+        &mut self,
+        command: &Operation,
+        body: &Value,
+        answer: Option<&Value>,
+    ) {
         let name = text(&body["name"]);
         match command.id {
             "tenant_create" => self.tenant = name,
@@ -111,7 +117,9 @@ impl GreedyRequests {
                 self.new_pools.extend(self.siblings.iter().map(text));
                 self.pool = text(&self.siblings.remove(0));
             }
-            id if id.starts_with("claim_") => {
+            id if id.starts_with("claim_")
+                && let Some(answer) = answer =>
+            {
                 self.previous_claim = std::mem::replace(&mut self.claim, answer.clone());
             }
             _ => {}

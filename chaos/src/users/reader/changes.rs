@@ -14,6 +14,10 @@ const CLAIM_COUNT: usize = 16;
 /// The number of classes, tokens and bindings, and of edits of the fixed pool and claim, at the start.
 const SMALL_LIST_LENGTH: usize = 6;
 
+/// No grace period ends by itself. One command would then write events of several tenants, and the workload's watches
+/// would seem to skip events.
+const GRACE_SECONDS: u32 = 86_400;
+
 /// A tenant with one /24.
 #[derive(Debug)]
 pub(super) struct ChangingTenant {
@@ -35,7 +39,7 @@ impl ChangingTenant {
             pools: vec!["p".to_owned(), FIXED_NAME.to_owned()],
         };
         let (network, path) = (tenant.network.clone(), tenant.path(""));
-        let pool = |name, cidr| json!({ "name": name, "cidrs": [format!("{network}{cidr}")], "graceSeconds": 1 });
+        let pool = |name, cidr| json!({ "name": name, "cidrs": [format!("{network}{cidr}")], "graceSeconds": GRACE_SECONDS });
         let claims: Vec<_> = (0..CLAIM_COUNT)
             .map(|_| json!({ "createClaim": tenant.new_claim(session) }))
             .collect();
@@ -94,8 +98,8 @@ impl ChangingTenant {
 
     /// Tries one random change, which the cluster may refuse. Returns false if the change's outcome is unknown.
     pub(super) async fn change(&mut self, session: &mut Session) -> Result<bool> {
-        let pools = self.list(session, "pools").await?;
-        let claims = self.list(session, "claims").await?;
+        let pools = self.list(session, "pools?").await?;
+        let claims = self.list(session, "claims?").await?;
         let pool = pools.choose(&mut session.random).context("a pool")?;
         let other = pools.choose(&mut session.random).context("a pool")?;
         let claim = claims.choose(&mut session.random).unwrap_or(&Value::Null);
@@ -111,7 +115,7 @@ impl ChangingTenant {
         let (first, length) = cidr.and_then(|it| it.split_once('/')).context("a CIDR")?;
         let half_length = length.parse::<u8>()? + 1;
         let generation = &claim["status"]["generation"];
-        let (method, path, body) = match session.random.random_range(0..12) {
+        let (method, path, body) = match session.random.random_range(0..13) {
             0 | 1 => {
                 let body = json!({ "name": self.new_pool_name(session) });
                 ("POST", on_pool("/rename"), body)
@@ -150,6 +154,12 @@ impl ChangingTenant {
             }
             9 => ("DELETE", on_claim(""), Value::Null),
             10 => ("POST", "claims".to_owned(), self.new_claim(session)),
+            11 => {
+                let released = self.list(session, "allocations?phase=Released&").await?;
+                let block = released.choose(&mut session.random).unwrap_or(&Value::Null);
+                let body = json!({ "cidr": block["cidr"], "generation": block["generation"] });
+                ("POST", "allocations/reclaim".to_owned(), body)
+            }
             _ => {
                 let kind = ["pools", "claims"][session.random.random_range(..2_usize)];
                 let body = json!({ "labels": { "edit": self.new_name(session) } });
@@ -162,9 +172,9 @@ impl ChangingTenant {
         Ok(answer.is_some())
     }
 
-    /// The pools or claims that may change.
-    async fn list(&self, session: &mut Session, kind: &str) -> Result<Vec<Value>> {
-        let path = self.path(&format!("{kind}?limit=1000&consistency=linearizable"));
+    /// The objects of a list that may change. `list` is a path that further query parameters can follow.
+    async fn list(&self, session: &mut Session, list: &str) -> Result<Vec<Value>> {
+        let path = self.path(&format!("{list}limit=1000&consistency=linearizable"));
         let mut page = session.send("GET", &path, &Value::Null).await?.body;
         let mut items: Vec<Value> = serde_json::from_value(page["items"].take())?;
         items.retain(|item| item["name"] != FIXED_NAME);

@@ -9,6 +9,7 @@ mod lists;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use rand::RngExt;
@@ -20,6 +21,7 @@ use crate::history::Listing;
 use changes::ChangingTenant;
 pub use lists::PagedList;
 
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of changes during one listing. Later pages follow at once, so that a long list ends.
 const CHANGES_PER_LISTING_MAX: usize = 10;
 /// The number of listings after which the reader starts again with a new tenant.
@@ -37,7 +39,7 @@ impl ListReader {
     /// Creates a reader that uses these nodes.
     pub fn new(nodes: &[SocketAddr], random: StdRng) -> Self {
         Self {
-            session: Session::new(nodes, random),
+            session: Session::new(nodes, RESPONSE_TIMEOUT, random),
             tenant: None,
             listing_count: 0,
         }

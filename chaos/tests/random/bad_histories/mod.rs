@@ -127,7 +127,7 @@ fn check_command_prints_report_writes_html_and_sets_exit_code() -> Result<()> {
         (
             "stale_read.good",
             0,
-            "OK, but 6 checkers had nothing to check",
+            "OK, but 8 checkers had nothing to check",
         ),
         (
             "stale_read.bad",

@@ -66,6 +66,13 @@ async fn second_cluster_stops_for_the_first_ones_leader_until_the_node_is_replac
     let reason = wait_for_reason(&cluster, 1, "has formed a second cluster").await?;
     ensure!(reason.contains("ipamctl cluster replace 1"), "{reason}");
 
+    // The node refuses requests first, and then records the stop.
+    let mark = cluster.data_dir(1).join("second-cluster");
+    wait::until("the stop is recorded", WAIT_TIMEOUT, || async {
+        mark.exists().then_some(())
+    })
+    .await?;
+
     // No leader reaches the node after this restart, and its very first answers are refusals.
     cluster.kill_all()?;
     cluster.start(1)?;

@@ -79,6 +79,8 @@ pub(crate) struct StateSnapshot {
     pub(crate) digest_mark: Option<DigestMark>,
     /// The bytes of log applied between the start of the process and the snapshot.
     pub(crate) applied_bytes: u64,
+    /// The memory that the state's records take.
+    pub(crate) memory_bytes: u64,
 }
 
 type SnapshotCallback = Box<dyn FnOnce(StateSnapshot) + Send + Sync>;
@@ -370,6 +372,7 @@ impl AppliedState {
             membership: inner.membership.clone(),
             digest_mark: inner.digests.first_mark_of_latest_revision(),
             applied_bytes: self.applied_bytes(),
+            memory_bytes: inner.state.memory_use().total_bytes(),
         }
     }
 

@@ -16,6 +16,8 @@ pub(super) struct SnapshotJob {
     pub(super) meta: SnapshotMeta,
     pub(super) file: SnapshotFile,
     pub(super) stage: SnapshotStage,
+    /// The memory that the state's records take, which is usually more than their encoding.
+    pub(super) memory_bytes: u64,
     pub(super) started_at: Duration,
     pub(super) done: SnapshotResultSender,
     /// How long to wait before retrying if this attempt to build the snapshot fails.

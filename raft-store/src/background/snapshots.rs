@@ -57,6 +57,7 @@ impl BackgroundWorker {
                     meta,
                     file,
                     stage: SnapshotStage::Pages(writer, pages.into_iter()),
+                    memory_bytes: capture.memory_bytes,
                     started_at: now,
                     done,
                     pause,
@@ -113,7 +114,9 @@ impl BackgroundWorker {
                 }
                 let bytes = writer.buffered_bytes() as u64;
                 let total = writer.estimated_size(pages.len());
-                let rest = total.saturating_sub(writer.written_bytes());
+                // The estimate is far too high if the first pages have large records, so bound it by the state's memory.
+                let rest = total.min(job.memory_bytes);
+                let rest = rest.saturating_sub(writer.written_bytes()).max(bytes);
                 let free = self.dependencies.snapshots.free_bytes().map_err(failed)?;
                 // Give up early if the rest of the snapshot does not fit, because a partial file would take disk space
                 // that the log needs.

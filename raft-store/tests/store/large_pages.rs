@@ -100,6 +100,21 @@ fn huge_page_survives_a_checkpoint_a_snapshot_transfer_and_a_backup() {
 }
 
 #[test]
+fn large_first_page_does_not_make_a_snapshot_seem_too_large_for_the_disk() {
+    let host = SimHost::new(5);
+    run_simulated_process(async {
+        let mut store = open_without_periodic_checkpoints(&host);
+        fill_one_page(&mut store).await;
+        let tenants = (0..1_000).map(|number| create_tenant(&format!("small-{number}")));
+        append_and_apply(&mut store, [log_entry(1, page_mib() + 2, tenants)]).await;
+        let used: u64 = host.disk.files().iter().map(|(_, size)| size).sum();
+        host.disk.set_capacity(Some(used + (page_mib() << 24)));
+        let built = tokio::time::timeout(Duration::from_mins(5), build_snapshot(&mut store));
+        built.await.expect("the snapshot fits the disk");
+    });
+}
+
+#[test]
 fn page_length_beyond_the_end_of_a_snapshot_is_damage() {
     let host = SimHost::new(3);
     let (_, mut bytes, _) = build_snapshot_up_to(&host, 3);

@@ -139,6 +139,27 @@ async fn allocations_keep_their_place_when_their_pool_is_renamed_split_or_insert
 }
 
 #[tokio::test]
+async fn block_of_a_child_pool_keeps_its_place_when_that_pool_is_merged_into_a_sibling() {
+    let node = node_with_hosts().await;
+    for (name, cidr) in [("x", "10.0.1.128/29"), ("y", "10.0.1.192/28")] {
+        post(
+            &node,
+            "pools",
+            json!({ "name": name, "parent": "q", "cidr": cidr }),
+        )
+        .await;
+    }
+    let path = "/v1/tenants/acme/allocations?";
+    let expected = list_with(&node, path, "/cidr", async |_| ()).await;
+    let merge = async |number| {
+        if number == 1 {
+            post(&node, "pools/y/merge", json!({ "pools": ["x"] })).await;
+        }
+    };
+    assert_eq!(list_with(&node, path, "/cidr", merge).await, expected);
+}
+
+#[tokio::test]
 async fn claims_keep_their_place_when_they_are_renamed_moved_or_handed_over() {
     let change = async |node: &TestNode| {
         change_claim(node, "host-10", "rename", json!({ "name": "z-host" })).await;

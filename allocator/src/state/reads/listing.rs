@@ -151,7 +151,11 @@ impl<'s> ListStep<'s> {
                 allocation.revision > listing.revision
                     && store.pool(allocation.pool).replanned_revision <= listing.revision
             }
-            Holder::Child { .. } => allocation.generation > listing.generation,
+            // A merge allocates the blocks of the other pools again, to the pool that remains.
+            Holder::Child { pool } => {
+                allocation.generation > listing.generation
+                    && store.pool(pool).replanned_revision <= listing.revision
+            }
             Holder::Claim(_) => {
                 allocation.generation > listing.generation && !self.may_continue_block(allocation)
             }

@@ -1,9 +1,9 @@
 //! The log clock: a replicated monotonic clock for leases and grace periods, plus wall time for display.
 //!
 //! Each log entry is stamped with a leadership (term and node) and the monotonic time in which that leader could commit
-//! since its election. `now_ms` advances by the difference from the previous stamp of the same leadership; a new leadership starts at 0. An
-//! interval that two leaders both measured is never counted twice. A failed proposal loses no time, because the next
-//! stamp includes it.
+//! since its election. `now_ms` advances by the difference from the previous stamp of the same leadership; a new
+//! leadership starts at 0. An interval that two leaders both measured is never counted twice. A failed proposal loses
+//! no time, because the next stamp includes it.
 //!
 //! Invariants:
 //! 1. `now_ms` never decreases. Wall time decreases only through a [`Correction`], which also fixes the records'

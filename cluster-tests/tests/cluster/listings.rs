@@ -98,6 +98,35 @@ async fn an_export_has_a_claim_that_is_renamed_or_returns_meanwhile() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_export_reserves_the_blocks_of_a_guest_that_splits_them_meanwhile() -> Result<()> {
+    let (cluster, terminal) = cluster_with_claims().await?;
+    terminal.run_ok(
+        "acme",
+        "tenant create guest; pool edit m --share-with guest",
+    )?;
+    // Make the guest's pool `listed` the last item of the first page.
+    for (claim, cidr) in [
+        ("c0000", "10.0.0.0"),
+        ("c1000", "10.0.3.232"),
+        ("c1001", "10.0.3.233"),
+    ] {
+        let lines = format!("claim release {claim} --yes; allocation reclaim {cidr}/32 --yes");
+        terminal.run_ok("acme", &lines)?;
+    }
+    terminal.run_ok(
+        "guest",
+        "pool create listed --parent acme/m --cidr 10.0.3.232/31; pool create ahead --parent acme/m --cidr 10.0.8.0/24",
+    )?;
+    let writes = "-t guest pool split listed --length 32; -t guest pool split ahead --length 25";
+    let trigger = "allocations?limit=1000&pageToken";
+    let export = run_with_writes(&cluster, &terminal, "export claims", (trigger, writes)).await?;
+    let reserved = export.lines().filter(|row| row.contains("Reservation"));
+    let blocks: Vec<_> = reserved.filter_map(|row| row.split(',').nth(2)).collect();
+    assert_eq!(blocks, ["10.0.3.232/31", "10.0.8.0/25", "10.0.8.128/25"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_archive_has_every_holder_although_a_pool_is_renamed_during_its_snapshot() -> Result<()>
 {
     let (cluster, terminal) = cluster_with_claims().await?;

@@ -1,7 +1,6 @@
 //! Arguments of `history`, `claim log`, `pool log`, `archive`, `watch` and `cluster settings`.
 
 use std::num::ParseIntError;
-
 use std::path::PathBuf;
 
 use clap::Args;

@@ -157,8 +157,10 @@ impl<'s> PoolOrder<'s> {
             return Some(pool);
         };
         match allocation.holder {
-            Holder::Child { pool } if store.pool(pool).created_revision > revision => None,
-            Holder::Child { pool } => parent_at(store, pool, revision),
+            Holder::Child { pool } => {
+                let child = child_at(store, pool, allocation.block, revision)?;
+                parent_at(store, child, revision)
+            }
             Holder::Claim(_) | Holder::Reservation { .. } => {
                 let now = store.meta().revision;
                 former_pool_of_block(store, (pool, now), allocation.block, revision)
@@ -292,6 +294,19 @@ pub(crate) fn changed_pools<'s>(step: &ListStep<'s>) -> impl Iterator<Item = Poo
     let (store, first) = (step.store, step.listing().order_revision.saturating_add(1));
     let changed = store.index().replanned_pools.range((first, 0)..);
     changed.map(move |(_, id)| (*id, store.pool(*id)))
+}
+
+/// The child pool that had `block` at `revision`: the pool `id`, or the pool that `id` has replaced since. The parts of
+/// a split are new pools, but a listing without their blocks would show addresses as free that were held throughout.
+fn child_at(store: &Store, id: PoolId, block: Prefix, revision: u64) -> Option<PoolId> {
+    let pool = store.pool(id);
+    if pool.created_revision <= revision {
+        return Some(id);
+    }
+    pool.spec.aliases.iter().find_map(|alias| {
+        let (former, then) = pool_named_at(store, &pool.spec.tenant, &alias.name, revision)?;
+        then.block_containing(block).map(|_| former)
+    })
 }
 
 /// The tenant of a pool's parent at the order revision, and now.

@@ -52,7 +52,7 @@ impl PagedList {
                 // Only the first page is linearizable, because later pages must cope with a node that lags.
                 let first = ("consistency", "linearizable");
                 query.extend_pairs([token.map_or(first, |token| ("pageToken", token))]);
-                // These filters keep the other clients' objects out of the lists of all tenants.
+                // Keep the other clients' objects out of the lists of all tenants.
                 let cidr = format!("{}0/24", tenant.network);
                 let filters = [("within", &cidr), ("cidr", &cidr), ("tenant", name)];
                 let filters = filters.into_iter().filter(|_| !route.path.contains('{'));

@@ -212,7 +212,10 @@ impl<'a> ClaimExport<'a> {
         let found = Pager::new(self.filter.clone())
             .filter_map(list, keep)
             .await?;
-        let (foreign, missing): (Vec<_>, _) = found.into_iter().partition(is_foreign);
+        let (mut foreign, missing): (Vec<_>, _) = found.into_iter().partition(is_foreign);
+        // A child pool that was split just after its page is followed by its parts.
+        foreign
+            .dedup_by(|part, whole| part.pool == whole.pool && whole.cidr.0.contains(part.cidr.0));
         self.reservations = foreign.iter().map(allocation_to_reservation).collect();
         Ok(missing)
     }

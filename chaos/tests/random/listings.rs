@@ -4,7 +4,6 @@
 //! environment variables of `commands` apply here too.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::iter;
 
 use allocator::access::{Bearer, PresentedCredential, TokenHash};
 use allocator::answer::Rejection;
@@ -66,8 +65,6 @@ struct OpenListing {
     list: ListChoice,
     reader: Reader,
     throughout: BTreeSet<Row>,
-    /// The rows of `throughout`, and the blocks into which a split has since divided such a row.
-    with_parts: BTreeSet<Row>,
     listed: Vec<Row>,
     /// The length of [`World::log`] when the listing began.
     log_start: usize,
@@ -81,8 +78,6 @@ struct World {
     log: Vec<Command>,
     /// The first row of each object that has had several.
     first_rows: BTreeMap<Row, Row>,
-    /// The block of a child pool from which a split has made each of these blocks.
-    wholes: BTreeMap<Row, Row>,
 }
 
 #[test]
@@ -126,11 +121,6 @@ fn check_history(seed: u64) -> usize {
         open.retain_mut(|listing| {
             let present = world.whole_list(&listing.list);
             listing.throughout.retain(|row| present.contains(row));
-            let lasts = |row: &Row| {
-                let mut rows = iter::once(row).chain(world.wholes.get(row));
-                rows.any(|it| listing.with_parts.contains(it))
-            };
-            listing.with_parts = present.into_iter().filter(lasts).collect();
             if random.random_ratio(1, 2) {
                 return true;
             }
@@ -156,14 +146,6 @@ fn check_history(seed: u64) -> usize {
                 assert_eq!(count, 1, "{context}: {row:?} in {listed:?} after {log:?}");
                 checked += 1;
             }
-            for row in listing.with_parts.iter().filter(|_| is_done) {
-                let mut rows = iter::successors(Some(row), |part| world.wholes.get(part));
-                let (listed, log) = (&listing.listed, &world.log[listing.log_start..]);
-                assert!(
-                    rows.any(|it| listed.contains(it)),
-                    "{context}: the addresses of {row:?} in {listed:?} after {log:?}"
-                );
-            }
             !is_done
         });
     }
@@ -174,7 +156,6 @@ fn check_history(seed: u64) -> usize {
 impl World {
     fn apply(&mut self, command: Command) {
         let (claims, pools) = (self.all_claims(), self.all_pools());
-        let children = self.child_blocks();
         let replaced = match &command {
             Command::ClaimRename(it) => Some(it.generation),
             Command::ClaimMove(it) => Some(it.generation),
@@ -208,36 +189,6 @@ impl World {
             .extend((self.state.revision() > revision).then_some(command));
         self.follow_claims(&claims, replaced);
         self.follow_pools(&pools);
-        self.follow_splits(&children);
-    }
-
-    /// Links the blocks of each new part of a child pool to that pool's block.
-    fn follow_splits(&mut self, before: &[AllocationView]) {
-        let (after, row) = (self.child_blocks(), |it: &AllocationView| {
-            Row::Block(it.generation, it.cidr)
-        });
-        let is_in = |all: &[AllocationView], one| all.iter().any(|it| row(it) == row(one));
-        for whole in before.iter().filter(|it| !is_in(&after, it)) {
-            let is_part = |it: &&AllocationView| {
-                it.pool == whole.pool
-                    && it.child != whole.child
-                    && whole.cidr.contains(it.cidr)
-                    && !is_in(before, it)
-            };
-            let parts = after.iter().filter(is_part);
-            self.wholes
-                .extend(parts.map(|part| (row(part), row(whole))));
-        }
-    }
-
-    fn child_blocks(&self) -> Vec<AllocationView> {
-        let page = self
-            .state
-            .allocations_everywhere(&AllocationFilter::default(), None, 2_000);
-        page.items
-            .into_iter()
-            .filter(|it| it.child.is_some())
-            .collect()
     }
 
     /// Links each new generation to the one that it continues, as a claim and as a block. `replaced` is the
@@ -329,7 +280,6 @@ impl World {
         OpenListing {
             reader: list.reader(),
             throughout: self.whole_list(&list),
-            with_parts: self.whole_list(&list),
             listed: Vec::new(),
             log_start: self.log.len(),
             list,

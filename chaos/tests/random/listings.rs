@@ -1,13 +1,15 @@
-//! With random commands between its pages, a listing has each object exactly once that was in its list throughout.
+//! With random commands between its pages, a listing has each object exactly once that was in its list throughout. A
+//! list of allocations also has every address whose block was replaced meanwhile.
 //!
 //! The model reads every list whole after each command, and follows the objects from one state to the next. The
 //! environment variables of `commands` apply here too.
 
+use std::cmp;
 use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::access::{Bearer, PresentedCredential, TokenHash};
 use allocator::answer::Rejection;
-use allocator::command::{ClaimRelease, Command, Entry, Envelope, Position, Stamp};
+use allocator::command::{ClaimRelease, Command, Entry, Envelope, PoolSource, Position, Stamp};
 use allocator::filter::{AllocationFilter, ClaimFilter, PoolFilter};
 use allocator::history::{HistoryFilter, HoldingView};
 use allocator::listing::{Cursor, PageError};
@@ -34,6 +36,10 @@ const STEPS: u64 = 500;
 const LISTINGS_AT_ONCE: usize = 12;
 /// A history in which a part of a split gets the ID of a pool that had the same addresses in another tenant.
 const SEED_WITH_REUSED_POOL_ID: u64 = 43;
+/// A history in which a pool moves into a sibling, whose new block has the same key as the moved pool's block.
+const SEED_WITH_EQUAL_KEYS: u64 = 3;
+/// A history in which a child pool is merged into its parent, whose own block must keep its place.
+const SEED_WITH_MERGED_CHILD: u64 = 10;
 
 /// What identifies an item in one state.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,6 +71,8 @@ struct OpenListing {
     list: ListChoice,
     reader: Reader,
     throughout: BTreeSet<Row>,
+    /// The addresses that were held throughout, each with the rows that have had them, the current row last.
+    held: Vec<(Prefix, Vec<Row>)>,
     listed: Vec<Row>,
     /// The length of [`World::log`] when the listing began.
     log_start: usize,
@@ -78,17 +86,30 @@ struct World {
     log: Vec<Command>,
     /// The first row of each object that has had several.
     first_rows: BTreeMap<Row, Row>,
+    /// The blocks that a change of the plan or a growth has made from addresses of each of these blocks.
+    heirs: BTreeMap<Row, Vec<(Prefix, Row)>>,
 }
 
 #[test]
 fn a_listing_has_each_lasting_object_once_whatever_changes_between_its_pages() {
-    let seeds = seed_range(quick_or_full(3, 60)).chain([SEED_WITH_REUSED_POOL_ID]);
-    let counts = seeds.map(check_history);
+    let seeds = seed_range(quick_or_full(3, 60)).chain([
+        SEED_WITH_REUSED_POOL_ID,
+        SEED_WITH_EQUAL_KEYS,
+        SEED_WITH_MERGED_CHILD,
+    ]);
+    let counts = seeds.map(|seed| check_history(seed, World::random_reordering));
+    assert!(counts.sum::<usize>() > 0, "no listing had an object");
+}
+
+#[test]
+fn a_listing_of_allocations_loses_no_address_to_splits_and_merges_between_its_pages() {
+    let seeds = seed_range(quick_or_full(4, 60));
+    let counts = seeds.map(|seed| check_history(seed, World::random_regrouping));
     assert!(counts.sum::<usize>() > 0, "no listing had an object");
 }
 
 /// Returns the number of objects that were checked. One history of six keeps few events, so that listings may expire.
-fn check_history(seed: u64) -> usize {
+fn check_history(seed: u64, change: fn(&World, &mut StdRng) -> Option<Command>) -> usize {
     let (mut world, mut random) = (World::default(), StdRng::seed_from_u64(seed));
     let family = if seed % 4 == 3 {
         Family::IPv6
@@ -109,7 +130,7 @@ fn check_history(seed: u64) -> usize {
     let (mut open, mut checked) = (Vec::<OpenListing>::new(), 0);
     for step in 0..STEPS {
         let command = if random.random_ratio(1, 2) {
-            world.random_reordering(&mut random)
+            change(&world, &mut random)
         } else {
             random_command(&mut random, family, &world.state)
         };
@@ -121,6 +142,7 @@ fn check_history(seed: u64) -> usize {
         open.retain_mut(|listing| {
             let present = world.whole_list(&listing.list);
             listing.throughout.retain(|row| present.contains(row));
+            listing.held = world.follow_addresses(&listing.held, &present);
             if random.random_ratio(1, 2) {
                 return true;
             }
@@ -146,6 +168,22 @@ fn check_history(seed: u64) -> usize {
                 assert_eq!(count, 1, "{context}: {row:?} in {listed:?} after {log:?}");
                 checked += 1;
             }
+            for (addresses, rows) in listing.held.iter().filter(|_| is_done) {
+                let (listed, log) = (&listing.listed, &world.log[listing.log_start..]);
+                // Of two new allocations with the same block, a listing may have either.
+                let is_equal_and_new = |row: &Row| match (row, rows.last()) {
+                    (Row::Block(_, block), Some(Row::Block(_, last))) => {
+                        block == last && !listing.throughout.contains(row)
+                    }
+                    _ => false,
+                };
+                assert!(
+                    listed
+                        .iter()
+                        .any(|row| rows.contains(row) || is_equal_and_new(row)),
+                    "{context}: {addresses} of {rows:?} in {listed:?} after {log:?}"
+                );
+            }
             !is_done
         });
     }
@@ -156,6 +194,8 @@ fn check_history(seed: u64) -> usize {
 impl World {
     fn apply(&mut self, command: Command) {
         let (claims, pools) = (self.all_claims(), self.all_pools());
+        let replaces_blocks = matches!(command, Command::PlanChange(_) | Command::ClaimGrow(_));
+        let blocks = replaces_blocks.then(|| self.all_blocks());
         let replaced = match &command {
             Command::ClaimRename(it) => Some(it.generation),
             Command::ClaimMove(it) => Some(it.generation),
@@ -189,6 +229,54 @@ impl World {
             .extend((self.state.revision() > revision).then_some(command));
         self.follow_claims(&claims, replaced);
         self.follow_pools(&pools);
+        if let Some(blocks) = blocks {
+            self.follow_blocks(&blocks);
+        }
+    }
+
+    /// Links each block that has ended to the new blocks that have its addresses in the same pool.
+    fn follow_blocks(&mut self, before: &[AllocationView]) {
+        let after = self.all_blocks();
+        let row = |it: &AllocationView| Row::Block(it.generation, it.cidr);
+        let is_in =
+            |all: &[AllocationView], one: &AllocationView| all.iter().any(|it| row(it) == row(one));
+        for old in before.iter().filter(|it| !is_in(&after, it)) {
+            let is_heir = |it: &&AllocationView| {
+                (&it.tenant, &it.pool, it.purpose) == (&old.tenant, &old.pool, old.purpose)
+                    && it.cidr.overlaps(old.cidr)
+                    && !is_in(before, it)
+            };
+            let heirs = after.iter().filter(is_heir).map(|it| (it.cidr, row(it)));
+            self.heirs.insert(self.first_row(row(old)), heirs.collect());
+        }
+    }
+
+    /// The addresses of `held` that a row of `present` still has.
+    fn follow_addresses(
+        &self,
+        held: &[(Prefix, Vec<Row>)],
+        present: &BTreeSet<Row>,
+    ) -> Vec<(Prefix, Vec<Row>)> {
+        let mut kept = Vec::new();
+        for (addresses, rows) in held {
+            let last = rows.last().expect("a row");
+            let own = [(*addresses, last.clone())];
+            for (block, row) in self.heirs.get(last).map_or(&own[..], Vec::as_slice) {
+                if present.contains(row) && block.overlaps(*addresses) {
+                    let mut rows = rows.clone();
+                    rows.extend((row != last).then(|| row.clone()));
+                    kept.push((cmp::max_by_key(*block, *addresses, |it| it.length()), rows));
+                }
+            }
+        }
+        kept
+    }
+
+    fn all_blocks(&self) -> Vec<AllocationView> {
+        let filter = AllocationFilter::default();
+        self.state
+            .allocations_everywhere(&filter, None, 2_000)
+            .items
     }
 
     /// Links each new generation to the one that it continues, as a claim and as a block. `replaced` is the
@@ -277,13 +365,50 @@ impl World {
             pool: named.map(|it| it.spec.name.clone()),
             within: around.map(|it| it.cidrs[0].cidr),
         };
+        let throughout = self.whole_list(&list);
+        let held = throughout.iter().filter_map(|row| match row {
+            Row::Block(_, block) => Some((*block, vec![row.clone()])),
+            _ => None,
+        });
         OpenListing {
             reader: list.reader(),
-            throughout: self.whole_list(&list),
+            held: held.collect(),
+            throughout,
             listed: Vec::new(),
             log_start: self.log.len(),
             list,
         }
+    }
+
+    /// Mostly a split of a child pool, or its merge with a sibling.
+    fn random_regrouping(&self, random: &mut StdRng) -> Option<Command> {
+        let mut pools = self.all_pools();
+        let parent = |pool: &PoolView| match &pool.spec.source {
+            PoolSource::Child { parent, .. } => Some(parent.clone()),
+            PoolSource::Root { .. } => None,
+        };
+        pools.retain(|it| parent(it).is_some());
+        let Some(pool) = pools.choose(random).filter(|_| random.random_ratio(3, 4)) else {
+            return self.random_reordering(random);
+        };
+        let siblings: Vec<_> = pools
+            .iter()
+            .filter(|it| parent(it) == parent(pool) && it.spec.name != pool.spec.name)
+            .collect();
+        let target = PlanTarget {
+            tenant: pool.spec.tenant.clone(),
+            pool: pool.spec.name.clone(),
+            dry_run: false,
+        };
+        if let Some(other) = siblings
+            .choose(random)
+            .filter(|_| random.random_ratio(2, 3))
+        {
+            let merge = json!({ "pools": [other.spec.name] });
+            return PoolMerge::parse(merge.to_string().as_bytes(), target).ok();
+        }
+        let split = json!({ "prefixLength": pool.cidrs[0].cidr.length() + 1 });
+        PoolSplit::parse(split.to_string().as_bytes(), target).ok()
     }
 
     /// A command that adds a claim, or changes the place of a claim or pool.

@@ -97,32 +97,56 @@ async fn an_export_has_a_claim_that_is_renamed_or_returns_meanwhile() -> Result<
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn an_export_reserves_the_blocks_of_a_guest_that_splits_them_meanwhile() -> Result<()> {
+/// The blocks that `export claims` reserves for a guest, which runs `writes` after the first page of allocations. That
+/// page ends with the guest's pool `listed`.
+async fn reserved_blocks_after(writes: &'static str) -> Result<Vec<String>> {
     let (cluster, terminal) = cluster_with_claims().await?;
     terminal.run_ok(
         "acme",
         "tenant create guest; pool edit m --share-with guest",
     )?;
-    // Make the guest's pool `listed` the last item of the first page.
-    for (claim, cidr) in [
-        ("c0000", "10.0.0.0"),
-        ("c1000", "10.0.3.232"),
-        ("c1001", "10.0.3.233"),
-    ] {
-        let lines = format!("claim release {claim} --yes; allocation reclaim {cidr}/32 --yes");
+    for number in [0_u16, 1_000, 1_001, 1_002, 1_003] {
+        let [high, low] = number.to_be_bytes();
+        let lines = format!(
+            "claim release c{number:04} --yes; allocation reclaim 10.0.{high}.{low}/32 --yes"
+        );
         terminal.run_ok("acme", &lines)?;
     }
-    terminal.run_ok(
-        "guest",
-        "pool create listed --parent acme/m --cidr 10.0.3.232/31; pool create ahead --parent acme/m --cidr 10.0.8.0/24",
-    )?;
-    let writes = "-t guest pool split listed --length 32; -t guest pool split ahead --length 25";
+    for (name, cidr) in [
+        ("listed", "10.0.3.232/31"),
+        ("next", "10.0.3.234/31"),
+        ("ahead", "10.0.8.0/24"),
+    ] {
+        terminal.run_ok(
+            "guest",
+            &format!("pool create {name} --parent acme/m --cidr {cidr}"),
+        )?;
+    }
     let trigger = "allocations?limit=1000&pageToken";
     let export = run_with_writes(&cluster, &terminal, "export claims", (trigger, writes)).await?;
     let reserved = export.lines().filter(|row| row.contains("Reservation"));
-    let blocks: Vec<_> = reserved.filter_map(|row| row.split(',').nth(2)).collect();
-    assert_eq!(blocks, ["10.0.3.232/31", "10.0.8.0/25", "10.0.8.128/25"]);
+    Ok(reserved
+        .filter_map(|row| Some(row.split(',').nth(2)?.to_owned()))
+        .collect())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_export_reserves_the_blocks_of_a_guest_that_splits_them_meanwhile() -> Result<()> {
+    let writes = "-t guest pool split listed --length 32; -t guest pool split ahead --length 25";
+    let expected = [
+        "10.0.3.232/31",
+        "10.0.3.234/31",
+        "10.0.8.0/25",
+        "10.0.8.128/25",
+    ];
+    assert_eq!(reserved_blocks_after(writes).await?, expected);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_export_reserves_the_blocks_of_a_guest_that_merges_them_meanwhile() -> Result<()> {
+    let blocks = reserved_blocks_after("-t guest pool merge listed next --yes").await?;
+    assert_eq!(blocks, ["10.0.3.232/30", "10.0.8.0/24"]);
     Ok(())
 }
 

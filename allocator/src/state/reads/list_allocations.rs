@@ -65,10 +65,14 @@ pub(super) fn list_tenant_allocations(
         let mut ids = indexed.allocations(step.store, tenant, visibility, steps_max)?;
         // List a range claim only if the filter selects by owner, because such a claim takes no space in its pool.
         ids.retain(|id| indexed.owners.is_some() || !step.store.allocation(*id).is_range_claim());
-        let keyed = ids.into_iter().filter_map(|id| Some((list.key(id)?, id)));
+        let ranked = |id| Some((list.key(id)?, (step.rank_among_equal_keys(id), id)));
+        let keyed = ids.into_iter().filter_map(ranked);
         Some(keyed.collect())
     };
-    let item_of = |id| list.item(id);
+    if let Some(after) = after {
+        list.add_blocks_widened_over(after, builder)?;
+    }
+    let item_of = |(_, id)| list.item(id);
     builder.fill(after, candidates, item_of, |builder| {
         list.scan(after, builder)
     })
@@ -118,6 +122,31 @@ impl AllocationList<'_> {
             && allocation_pool_matches(pool, filter)
             && allocation_matches_filter(store, tenant, allocation, filter);
         passes.then(|| allocation_view(store, id))
+    }
+
+    /// Adds the blocks that have come to reach from before the key `after` to behind it. The position does not advance.
+    fn add_blocks_widened_over(
+        &self,
+        after: &AllocationKey,
+        builder: &mut AllocationPageBuilder,
+    ) -> ControlFlow<()> {
+        let pool_of = |key: &AllocationKey| match key {
+            AllocationKey::Own { pool, .. } => Some(pool.clone()),
+            AllocationKey::Foreign { .. } => None,
+        };
+        let (AllocationKey::Own { cidr, .. } | AllocationKey::Foreign { cidr, .. }) = after;
+        for id in self.step.blocks_widened_over(*cidr) {
+            if self
+                .key(id)
+                .is_some_and(|key| pool_of(&key) == pool_of(after))
+            {
+                builder.add_examined_row(after.clone(), self.item(id));
+            }
+            if builder.is_full() {
+                return ControlFlow::Break(());
+            }
+        }
+        ControlFlow::Continue(())
     }
 
     /// Adds the allocations after a key, pool by pool, until the page is full.

@@ -5,21 +5,24 @@
 //! 2. The order revision follows the state's revision until an object of the tenant at the cursor changes its place.
 //!    Only from then on does the listing need the history, and only until the cursor leaves that tenant.
 //! 3. Objects that were created after the first page are skipped, so that a writer cannot keep a listing from ending.
+//! 4. A list of allocations loses no address to a split, merge, resize or growth, although these replace blocks.
 
 use core::cell::Cell;
 
 use crate::planted_bugs::{Bug, planted};
-use crate::record::{Allocation, Holder, Lifecycle, Pool};
+use crate::record::{Allocation, AllocationId, Holder, Lifecycle, Pool};
 use crate::state::past_claims::{ClaimRecord, claim_at};
 use crate::state::recovery::restore_that_lost;
 use crate::state::store::Store;
-use crate::types::{EventId, Listing, PageError};
+use crate::types::{EventId, Listing, PageError, Prefix};
 
 /// One step of a listing, which reads a single state.
 #[derive(Debug)]
 pub(crate) struct ListStep<'s> {
     pub(crate) store: &'s Store,
     listing: Cell<Listing>,
+    /// The revision that the previous step has read.
+    previous_revision: u64,
     is_expired: Cell<bool>,
     /// The number of rows that the step has examined only because of writes during the listing.
     skipped_count: Cell<usize>,
@@ -39,6 +42,7 @@ impl<'s> ListStep<'s> {
         Self {
             store,
             listing: Cell::new(listing),
+            previous_revision: meta.revision,
             is_expired: Cell::new(false),
             skipped_count: Cell::new(0),
         }
@@ -62,7 +66,10 @@ impl<'s> ListStep<'s> {
             order_revision: listing.order_revision.min(latest_revision),
             ..listing
         });
-        Ok(step)
+        Ok(Self {
+            previous_revision: listing.latest_revision,
+            ..step
+        })
     }
 
     /// The listing as the next step needs it.
@@ -161,6 +168,36 @@ impl<'s> ListStep<'s> {
             }
         };
         self.skip_if(is_later)
+    }
+
+    /// Orders allocations that have the same key, as a block that the plan has made during the listing can. A page may
+    /// end after the first of them, so that one must be the allocation which the listing cannot do without.
+    pub(crate) fn rank_among_equal_keys(&self, id: AllocationId) -> u8 {
+        let allocation = self.store.allocation(id);
+        let is_new = allocation.generation > self.listing().generation;
+        match allocation.holder {
+            Holder::Reservation { .. } if is_new => 2,
+            Holder::Child { .. } if is_new => 1,
+            _ => 0,
+        }
+    }
+
+    /// The blocks that a merge, resize or growth has made since the previous step, and that contain `cursor` and later
+    /// addresses. Such a block sorts before `cursor`, but the listing has not shown those later addresses.
+    pub(crate) fn blocks_widened_over(&self, cursor: Prefix) -> impl Iterator<Item = AllocationId> {
+        let (store, first) = (self.store, self.previous_revision.saturating_add(1));
+        let pools = store.index().replanned_pools.range((first, 0)..);
+        let children = pools.flat_map(move |(_, id)| store.pool(*id).allocations_in_parent());
+        let claims = store.index().lifecycle.successors.range((first, 0, 0)..);
+        let has_grown =
+            move |id: &AllocationId| store.allocation(*id).length_before_growth().is_some();
+        let grown = claims.map(|(_, _, id)| *id).filter(has_grown);
+        children.map(|(_, id)| id).chain(grown).filter(move |id| {
+            let allocation = store.allocation(*id);
+            allocation.allocated_revision() >= first
+                && allocation.block.contains(cursor)
+                && allocation.block.last() > cursor.last()
+        })
     }
 
     /// Whether a claim's allocation, which began after the first page, may continue one that had its block before.

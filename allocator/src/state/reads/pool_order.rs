@@ -8,8 +8,9 @@ use core::iter;
 use core::ops::ControlFlow;
 
 use crate::ordered_index::IndexKey;
-use crate::record::{AllocationId, Holder, Pool, PoolId, TenantId};
+use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::state::find::{pool_find, tenant_name};
+use crate::state::past_claims::{ClaimRecord, claim_at};
 use crate::state::past_pools::{
     PoolAt, blocks_around, former_pool_of_block, parent_at, pool_at, pool_named_at,
 };
@@ -156,16 +157,13 @@ impl<'s> PoolOrder<'s> {
         let Some(revision) = self.revision_for(pool.1.tenant) else {
             return Some(pool);
         };
-        match allocation.holder {
-            Holder::Child { pool } => {
-                let child = child_at(store, pool, allocation.block, revision)?;
-                parent_at(store, child, revision)
-            }
-            Holder::Claim(_) | Holder::Reservation { .. } => {
-                let now = store.meta().revision;
-                former_pool_of_block(store, (pool, now), allocation.block, revision)
-            }
+        if let Holder::Child { pool: child } = allocation.holder
+            && let Some(parent) = former_parent(store, child, allocation.block, revision)
+        {
+            return Some(parent);
         }
+        let (now, block) = (store.meta().revision, block_at(store, allocation, revision));
+        former_pool_of_block(store, (pool, now), block, revision)
     }
 
     /// Visits the blocks after `after` that may be a pool's allocations in this order, by address. `visit` gets the
@@ -186,7 +184,8 @@ impl<'s> PoolOrder<'s> {
         loop {
             let mut rows = self.collect_round(pool, overlapping, after);
             // Put the pool's allocation first among equal blocks, because a key cannot tell them apart.
-            rows.sort_by(|a, b| (a.0.cmp(&b.0)).then_with(|| is_member(b.1).cmp(&is_member(a.1))));
+            let rank = |id| (!is_member(id), self.step.rank_among_equal_keys(id));
+            rows.sort_by(|a, b| (a.0.cmp(&b.0)).then_with(|| rank(a.1).cmp(&rank(b.1))));
             let is_last_round = rows.len() < ALLOCATIONS_PER_ROUND;
             for (block, id) in rows.into_iter().take(ALLOCATIONS_PER_ROUND) {
                 visit(block, is_member(id).then_some(id))?;
@@ -296,17 +295,32 @@ pub(crate) fn changed_pools<'s>(step: &ListStep<'s>) -> impl Iterator<Item = Poo
     changed.map(move |(_, id)| (*id, store.pool(*id)))
 }
 
-/// The child pool that had `block` at `revision`: the pool `id`, or the pool that `id` has replaced since. The parts of
-/// a split are new pools, but a listing without their blocks would show addresses as free that were held throughout.
-fn child_at(store: &Store, id: PoolId, block: Prefix, revision: u64) -> Option<PoolId> {
+/// The part of an allocation's block that its holder had at `revision`. A claim may since have grown beyond its pool of
+/// that time.
+fn block_at(store: &Store, allocation: &Allocation, revision: u64) -> Prefix {
+    let grown = (allocation.length_before_growth()).and_then(|_| ClaimRecord::live(allocation));
+    let then = grown.and_then(|record| claim_at(store, record, revision));
+    let part = then.filter(|it| allocation.block.contains(it.block));
+    part.map_or(allocation.block, |it| it.block)
+}
+
+/// The parent in which the addresses of a child pool's `block` were at `revision`, also if a split or merge has passed
+/// them to the pool `id` since. Of several parents, returns the one that a listing reaches last.
+fn former_parent(store: &Store, id: PoolId, block: Prefix, revision: u64) -> Option<PoolAt<'_>> {
     let pool = store.pool(id);
-    if pool.created_revision <= revision {
-        return Some(id);
+    let own = pool_at(store, id, revision).filter(|_| pool.created_revision <= revision);
+    if own.is_some_and(|(_, then)| then.has_cidr(block)) {
+        return parent_at(store, id, revision);
     }
-    pool.spec.aliases.iter().find_map(|alias| {
-        let (former, then) = pool_named_at(store, &pool.spec.tenant, &alias.name, revision)?;
-        then.block_containing(block).map(|_| former)
-    })
+    let aliases = pool.spec.aliases.iter();
+    let replaced = aliases
+        .take_while(|_| pool.replanned_revision > revision)
+        .filter_map(|alias| pool_named_at(store, &pool.spec.tenant, &alias.name, revision));
+    let holders = (own.into_iter().chain(replaced))
+        .filter(|(_, then)| then.blocks.iter().any(|it| it.cidr.overlaps(block)));
+    holders
+        .filter_map(|(holder, _)| parent_at(store, holder, revision))
+        .max_by_key(|(_, parent)| &parent.spec.name)
 }
 
 /// The tenant of a pool's parent at the order revision, and now.

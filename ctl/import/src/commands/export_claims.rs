@@ -213,7 +213,8 @@ impl<'a> ClaimExport<'a> {
             .filter_map(list, keep)
             .await?;
         let (mut foreign, missing): (Vec<_>, _) = found.into_iter().partition(is_foreign);
-        // A child pool that was split just after its page is followed by its parts.
+        // After a split or merge, a listing may have both the old blocks and the new ones. Keep the widest.
+        foreign.sort_by_cached_key(|it| (it.pool.to_string(), it.cidr.0));
         foreign
             .dedup_by(|part, whole| part.pool == whole.pool && whole.cidr.0.contains(part.cidr.0));
         self.reservations = foreign.iter().map(allocation_to_reservation).collect();

@@ -170,17 +170,17 @@ fn check_history(seed: u64, change: fn(&World, &mut StdRng) -> Option<Command>) 
             }
             for (addresses, rows) in listing.held.iter().filter(|_| is_done) {
                 let (listed, log) = (&listing.listed, &world.log[listing.log_start..]);
-                // Of two new allocations with the same block, a listing may have either.
-                let is_equal_and_new = |row: &Row| match (row, rows.last()) {
+                // A listing may leave out a new allocation if it has another one of the same block.
+                let has_same_block = |row: &Row| match (row, rows.last()) {
                     (Row::Block(_, block), Some(Row::Block(_, last))) => {
-                        block == last && !listing.throughout.contains(row)
+                        rows.len() > 1 && block == last
                     }
                     _ => false,
                 };
                 assert!(
                     listed
                         .iter()
-                        .any(|row| rows.contains(row) || is_equal_and_new(row)),
+                        .any(|row| rows.contains(row) || has_same_block(row)),
                     "{context}: {addresses} of {rows:?} in {listed:?} after {log:?}"
                 );
             }

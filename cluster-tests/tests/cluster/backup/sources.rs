@@ -75,12 +75,12 @@ async fn check_restore_if_disk_has_tail() -> Result<bool> {
     let (survivor, (leader, _)) = (cluster.follower().await?, cluster.leader().await?);
     let stale = 6 - survivor - leader;
     cluster.kill(stale)?;
-    claim(&cluster, &tenant, "b").await?;
     let dir_of = |id| path_as_str(cluster.data_dir(id)).map(str::to_owned);
     let (disk, stale) = (dir_of(survivor)?, dir_of(stale)?);
     let target = backups.path("target");
     let running = ipamd_fails(&restore_arguments(&[&file, &disk], target.as_ref())?)?;
     ensure!(running.contains("in use by another process"), "{running}");
+    claim(&cluster, &tenant, "b").await?;
     cluster.kill_all()?;
 
     let log_line = || -> Result<String> {

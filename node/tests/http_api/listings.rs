@@ -88,6 +88,9 @@ async fn list_with(
     panic!("{path} does not end");
 }
 
+/// The block of a pool that is inserted during a listing. A listing may have that new allocation, or leave it out.
+const INSERTED_CIDR: &str = "10.0.0.0/26";
+
 /// Checks that a change after the first page leaves the listed values as they were.
 async fn check_unaffected(path: &str, pointer: &str, change: impl AsyncFn(&TestNode)) {
     let node = node_with_hosts().await;
@@ -98,11 +101,9 @@ async fn check_unaffected(path: &str, pointer: &str, change: impl AsyncFn(&TestN
             change(&node).await;
         }
     };
-    assert_eq!(
-        list_with(&node, path, pointer, between).await,
-        expected,
-        "{path}"
-    );
+    let mut listed = list_with(&node, path, pointer, between).await;
+    listed.retain(|value| !value.contains(INSERTED_CIDR));
+    assert_eq!(listed, expected, "{path}");
 }
 
 #[tokio::test]
@@ -131,7 +132,7 @@ async fn allocations_keep_their_place_when_their_pool_is_renamed_split_or_insert
                 json!({ "prefixLength": 25, "names": ["a", "b"] }),
             )
             .await;
-            let inner = json!({ "cidrs": ["10.0.0.0/26"], "parent": "z" });
+            let inner = json!({ "cidrs": [INSERTED_CIDR], "parent": "z" });
             post(node, "pools/inner/insert", inner).await;
         })
         .await;

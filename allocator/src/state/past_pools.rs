@@ -6,7 +6,7 @@ use alloc::collections::BTreeSet;
 use core::iter;
 
 use crate::record::{Pool, PoolId, Replaced};
-use crate::state::find::{pool_find, tenant_find_or_reject};
+use crate::state::find::{containment_chains, pool_find, tenant_find_or_reject};
 use crate::state::space_moves::space_before_moves;
 use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
@@ -166,8 +166,18 @@ pub(super) fn former_pool_of_block<'s>(
         let cidr = then.block_containing(block)?.cidr;
         ((&then.spec.tenant, &then.space) == (tenant, &space)).then_some(((id, then), cidr))
     };
-    let mut ancestors = iter::successors(Some(id), |id| pool_at(store, *id, later)?.1.parent_id());
-    let around = ancestors.find_map(with_cidr);
+    let ancestors = iter::successors(Some((id, pool)), |(_, it)| {
+        pool_at(store, it.parent_id()?, later)
+    });
+    // A newer pool may have the ID of one that was deleted.
+    let older = ancestors.filter(|(_, it)| it.created_revision <= revision);
+    let above = older.map(|(id, _)| id).find_map(with_cidr);
+    // A pool that moves to another space leaves its former ancestors as they are.
+    let chains =
+        (space != pool.space).then(|| containment_chains(store, pool.tenant, &space, block));
+    let left_behind = chains.into_iter().flatten().flat_map(|(pools, _)| pools);
+    let around =
+        (left_behind.filter_map(with_cidr).chain(above)).max_by_key(|((_, it), _)| it.depth);
     // Any other pool that had the block has been replaced since. Look only for those inside the pool that was found.
     let (outer, edits) = (around.map(|(_, cidr)| cidr), &store.index().edits);
     let has_inner =

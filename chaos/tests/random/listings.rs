@@ -20,8 +20,8 @@ use allocator::state::Lists;
 use allocator::view::{AllocationView, ClaimView, Page, Phase, PoolView};
 use allocator::{State, rules};
 use api::requests::{
-    ClaimCreate, ClaimHandover, ClaimMove, ClaimRename, Naming, PlanTarget, PoolInsert, PoolMerge,
-    PoolMove, PoolRename, PoolSplit,
+    ClaimCreate, ClaimHandover, ClaimMove, ClaimRename, Naming, PlanTarget, PoolCreate, PoolInsert,
+    PoolMerge, PoolMove, PoolRename, PoolSplit,
 };
 use chaos::fuzz::commands::{GUEST_TENANT, OWNER_TENANT, random_command, setup_commands};
 use cluster_tests::quick_or_full;
@@ -40,6 +40,14 @@ const SEED_WITH_REUSED_POOL_ID: u64 = 43;
 const SEED_WITH_EQUAL_KEYS: u64 = 3;
 /// A history in which a child pool is merged into its parent, whose own block must keep its place.
 const SEED_WITH_MERGED_CHILD: u64 = 10;
+
+/// What a listing must have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Promise {
+    Objects,
+    /// Also the addresses of the blocks that were replaced.
+    Addresses,
+}
 
 /// What identifies an item in one state.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -97,19 +105,32 @@ fn a_listing_has_each_lasting_object_once_whatever_changes_between_its_pages() {
         SEED_WITH_EQUAL_KEYS,
         SEED_WITH_MERGED_CHILD,
     ]);
-    let counts = seeds.map(|seed| check_history(seed, World::random_reordering));
+    let counts =
+        seeds.map(|seed| check_history(seed, World::random_reordering, Promise::Addresses));
     assert!(counts.sum::<usize>() > 0, "no listing had an object");
 }
 
 #[test]
 fn a_listing_of_allocations_loses_no_address_to_splits_and_merges_between_its_pages() {
     let seeds = seed_range(quick_or_full(4, 60));
-    let counts = seeds.map(|seed| check_history(seed, World::random_regrouping));
+    let counts =
+        seeds.map(|seed| check_history(seed, World::random_regrouping, Promise::Addresses));
+    assert!(counts.sum::<usize>() > 0, "no listing had an object");
+}
+
+#[test]
+fn a_listing_follows_claims_through_inserted_pools_and_other_spaces() {
+    let seeds = seed_range(quick_or_full(3, 250));
+    let counts = seeds.map(|seed| check_history(seed, World::random_nesting, Promise::Objects));
     assert!(counts.sum::<usize>() > 0, "no listing had an object");
 }
 
 /// Returns the number of objects that were checked. One history of six keeps few events, so that listings may expire.
-fn check_history(seed: u64, change: fn(&World, &mut StdRng) -> Option<Command>) -> usize {
+fn check_history(
+    seed: u64,
+    change: fn(&World, &mut StdRng) -> Option<Command>,
+    promise: Promise,
+) -> usize {
     let (mut world, mut random) = (World::default(), StdRng::seed_from_u64(seed));
     let family = if seed % 4 == 3 {
         Family::IPv6
@@ -168,7 +189,8 @@ fn check_history(seed: u64, change: fn(&World, &mut StdRng) -> Option<Command>) 
                 assert_eq!(count, 1, "{context}: {row:?} in {listed:?} after {log:?}");
                 checked += 1;
             }
-            for (addresses, rows) in listing.held.iter().filter(|_| is_done) {
+            let checks_addresses = is_done && promise == Promise::Addresses;
+            for (addresses, rows) in listing.held.iter().filter(|_| checks_addresses) {
                 let (listed, log) = (&listing.listed, &world.log[listing.log_start..]);
                 // A listing may leave out a new allocation if it has another one of the same block.
                 let has_same_block = |row: &Row| match (row, rows.last()) {
@@ -409,6 +431,62 @@ impl World {
         }
         let split = json!({ "prefixLength": pool.cidrs[0].cidr.length() + 1 });
         PoolSplit::parse(split.to_string().as_bytes(), target).ok()
+    }
+
+    /// A step in a small, deep plan, whose changes pass the claims from pool to pool, also across spaces.
+    fn random_nesting(&self, random: &mut StdRng) -> Option<Command> {
+        let range: Prefix = "100.64.0.0/24".parse().ok()?;
+        let tenant = &Name::new(OWNER_TENANT).ok()?;
+        let mut pools = self.all_pools();
+        pools.retain(|it| it.spec.tenant == *tenant && range.contains(it.cidrs[0].cidr));
+        let name = format!(
+            "{}{}",
+            random.random_range('a'..='z'),
+            random.random_range(0..9)
+        );
+        let space = *["default", "other"].choose(random)?;
+        let body = |value: serde_json::Value| value.to_string().into_bytes();
+        let Some(pool) = pools.choose(random).filter(|_| random.random_ratio(19, 20)) else {
+            let root = json!({ "name": name, "cidrs": [range.to_string()], "space": space });
+            return PoolCreate::parse(&body(root), tenant).ok();
+        };
+        let (cidr, other) = (pool.cidrs[0].cidr, &pools.choose(random)?.spec.name);
+        // Few addresses are used, so that the pools and claims meet.
+        let address = format!("100.64.0.{}/32", random.random_range(0..16) * 16 + 5);
+        let address = (address.parse::<Prefix>().ok()).filter(|it| cidr.contains(*it));
+        let length = cidr.length() + random.random_range(0..3);
+        let part = Prefix::around(address.unwrap_or(cidr).first(), length.min(29))?.to_string();
+        let target = |pool: &Name| PlanTarget {
+            tenant: tenant.clone(),
+            pool: pool.clone(),
+            dry_run: false,
+        };
+        let own = &pool.spec.name;
+        let command = match (random.random_range(0..12), &pool.spec.source) {
+            (0..=2, _) => {
+                let claim = json!({ "name": name, "pool": own, "prefixLength": 32 });
+                let naming = Naming {
+                    idempotency_key: None,
+                    random: &|| 0,
+                };
+                ClaimCreate::parse(&body(claim), tenant, naming)
+            }
+            (3..=5, _) => {
+                let insert = json!({ "cidrs": [part], "parent": own });
+                PoolInsert::parse(&body(insert), target(&Name::new(&name).ok()?))
+            }
+            (6, _) => PoolMove::parse(&body(json!({ "space": space })), target(own)),
+            (7, _) => {
+                let place = json!({ "parent": other, "resizeParents": true });
+                PoolMove::parse(&body(place), target(own))
+            }
+            (8, _) => PoolSplit::parse(&body(json!({ "prefixLength": length })), target(own)),
+            (9 | 10, PoolSource::Child { parent, .. }) => {
+                PoolMerge::parse(&body(json!({ "pools": [own] })), target(&parent.name))
+            }
+            _ => PoolMerge::parse(&body(json!({ "pools": [other] })), target(own)),
+        };
+        command.ok()
     }
 
     /// A command that adds a claim, or changes the place of a claim or pool.

@@ -1,5 +1,6 @@
 //! HTTP tests of listings whose objects change between two pages.
 
+use allocator::plan::SPACE_MOVES_MAX;
 use serde_json::{Value, json};
 
 use crate::harness::{JSON_HEADERS, TestNode};
@@ -137,6 +138,56 @@ async fn allocations_keep_their_place_when_their_pool_is_renamed_split_or_insert
         })
         .await;
     }
+}
+
+/// Puts the claims of the pool `p` into a pool `inner`, and moves that pool to the space `other`.
+async fn move_claims_to_another_space(node: &TestNode) {
+    let inner = json!({ "cidrs": [INSERTED_CIDR], "parent": "p" });
+    post(node, "pools/inner/insert", inner).await;
+    post(node, "pools/inner/move", json!({ "space": "other" })).await;
+}
+
+#[tokio::test]
+async fn allocations_keep_their_place_when_an_inserted_pool_takes_them_to_another_space() {
+    for path in ["/v1/tenants/acme/allocations?", "/v1/history?"] {
+        check_unaffected(path, "/cidr", move_claims_to_another_space).await;
+    }
+}
+
+#[tokio::test]
+async fn a_listing_expires_if_the_cluster_has_forgotten_the_space_that_its_claims_were_in() {
+    let node = node_with_hosts().await;
+    let path = format!("{ACME}/allocations?limit=5");
+    let second_page = next_path(&path, &node.get(&path).await.body).unwrap();
+    move_claims_to_another_space(&node).await;
+    for space in ["a", "b"].iter().cycle().take(SPACE_MOVES_MAX) {
+        post(&node, "pools/q/move", json!({ "space": space })).await;
+    }
+    assert_eq!(node.get(&second_page).await.status, 410);
+}
+
+#[tokio::test]
+async fn the_history_has_the_block_of_a_child_pool_that_moves_into_a_new_pool() {
+    let node = node_with_hosts().await;
+    let child = json!({ "name": "child", "parent": "q", "cidr": "10.0.1.128/29" });
+    post(&node, "pools", child).await;
+    // The ended allocations come first, so the pool moves before the listing reaches any pool.
+    for number in 10..20 {
+        release(&node, &format!("host-{number}")).await;
+    }
+    let path = "/v1/history?";
+    let expected = list_with(&node, path, "/generation", async |_| ()).await;
+    let between = async |number| {
+        if number == 1 {
+            let parent = json!({ "name": "new", "space": "other", "cidrs": ["10.0.1.0/24"] });
+            post(&node, "pools", parent).await;
+            post(&node, "pools/child/move", json!({ "parent": "new" })).await;
+        }
+    };
+    assert_eq!(
+        list_with(&node, path, "/generation", between).await,
+        expected
+    );
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@
 //! 2. The order revision follows the state's revision until an object of the tenant at the cursor changes its place.
 //!    Only from then on does the listing need the history, and only until the cursor leaves that tenant.
 //! 3. Objects that were created after the first page are skipped, so that a writer cannot keep a listing from ending.
-//! 4. A list of allocations loses no address to a split, merge, resize or growth, although these replace blocks.
+//! 4. A list of allocations has the old or the new blocks of a split, merge, resize or growth, which replace blocks.
 
 use core::cell::Cell;
 
@@ -100,8 +100,12 @@ impl<'s> ListStep<'s> {
     /// Keeps the order revision, and returns it. The listing expires if the history no longer reaches it.
     pub(crate) fn keep_order(&self) -> u64 {
         let revision = self.listing().order_revision;
-        self.is_expired.set(!self.history_reaches(revision));
+        self.expire_if(!self.history_reaches(revision));
         revision
+    }
+
+    pub(crate) fn expire_if(&self, is_expired: bool) {
+        self.is_expired.update(|it| it || is_expired);
     }
 
     fn history_reaches(&self, revision: u64) -> bool {
@@ -129,9 +133,11 @@ impl<'s> ListStep<'s> {
         self.skip_if(pool.created_revision > self.listing().revision)
     }
 
-    /// Whether a pool was created empty after the first page, so that all of its allocations are newer too.
+    /// Whether a pool and all of its allocations were created after the first page. Only a change of the plan can bring
+    /// an older allocation into a newer pool, and the move of a child pool leaves no trace in its new parent.
     pub(crate) fn skips_content(&self, pool: &Pool) -> bool {
-        pool.replanned_revision == 0 && self.skips_pool(pool)
+        let last_change = self.store.index().replanned_pools.last();
+        self.skips_pool(pool) && last_change.is_none_or(|it| it.0 <= self.listing().revision)
     }
 
     /// Whether a claim was created after the first page. A rename, move, handover or growth creates no claim, but a

@@ -163,7 +163,11 @@ impl<'s> PoolOrder<'s> {
             return Some(parent);
         }
         let (now, block) = (store.meta().revision, block_at(store, allocation, revision));
-        former_pool_of_block(store, (pool, now), block, revision)
+        let former = former_pool_of_block(store, (pool, now), block, revision);
+        // A claim that is older than the listing had a pool. The cluster may have forgotten a move between spaces.
+        let is_old = allocation.generation <= self.step.listing().generation;
+        (self.step).expire_if(former.is_none() && is_old && allocation.claim().is_some());
+        former
     }
 
     /// Visits the blocks after `after` that may be a pool's allocations in this order, by address. `visit` gets the
@@ -205,12 +209,16 @@ impl<'s> PoolOrder<'s> {
         after: Option<Prefix>,
     ) -> Vec<(Prefix, AllocationId)> {
         let store = self.step.store;
-        // A pool that already had these addresses, and was no ancestor, cannot have got the allocations.
+        // A pool that already had these addresses in this space, and was no ancestor, cannot have got the allocations.
         let may_have_got = |(cidr, other): &(Prefix, PoolId)| {
             // A newer pool may have the ID of one that was deleted.
             let existed = |revision: &u64| store.pool(*other).created_revision <= *revision;
             let then = (self.revision.filter(existed)).and_then(|it| pool_at(store, *other, it));
-            then.is_none_or(|(_, it)| it.depth < pool.depth || it.block_containing(*cidr).is_none())
+            then.is_none_or(|(_, it)| {
+                it.depth < pool.depth
+                    || it.space != pool.space
+                    || it.block_containing(*cidr).is_none()
+            })
         };
         let mut rows = BTreeSet::new();
         for cidr in pool.blocks.iter().map(|block| block.cidr) {

@@ -272,14 +272,39 @@ async fn a_listing_ends_although_a_tenant_keeps_renaming_and_appending() {
     );
 }
 
-#[tokio::test]
-async fn a_listing_expires_only_if_the_history_has_dropped_a_change_of_its_order() {
-    let node = node_with_hosts().await;
+/// Makes the history drop all of its events, by claims and releases alone.
+async fn flush_history(node: &TestNode) {
     let retention = json!({ "eventsMaxCount": 1_000 }).to_string();
     let edited = node
         .send("PATCH", "/v1/cluster/settings", JSON_HEADERS, retention)
         .await;
     assert_eq!(edited.status, 200, "{edited:?}");
+    let names = || (0..200).map(|it| format!("brief-{it}"));
+    for _ in 0..4 {
+        create_claims(node, names(), "q").await;
+        let operations =
+            Vec::from_iter(names().map(|it| json!({ "releaseClaim": { "name": it } })));
+        post(
+            node,
+            "batch",
+            json!({ "atomic": true, "operations": operations }),
+        )
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn the_history_has_the_address_of_a_renamed_claim_whose_former_name_it_has_dropped() {
+    check_unaffected("/v1/history?", "/cidr", async |node| {
+        change_claim(node, "host-29", "rename", json!({ "name": "a" })).await;
+        flush_history(node).await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_listing_expires_only_if_the_history_has_dropped_a_change_of_its_order() {
+    let node = node_with_hosts().await;
     let mut second_pages = Vec::new();
     for path in [
         format!("{ACME}/claims?limit=5"),
@@ -288,18 +313,7 @@ async fn a_listing_expires_only_if_the_history_has_dropped_a_change_of_its_order
         second_pages.push(next_path(&path, &node.get(&path).await.body).unwrap());
     }
     for expected in [200, 410] {
-        let names = || (0..200).map(|it| format!("brief-{it}"));
-        for _ in 0..4 {
-            create_claims(&node, names(), "q").await;
-            let operations =
-                Vec::from_iter(names().map(|it| json!({ "releaseClaim": { "name": it } })));
-            post(
-                &node,
-                "batch",
-                json!({ "atomic": true, "operations": operations }),
-            )
-            .await;
-        }
+        flush_history(&node).await;
         for path in &second_pages {
             assert_eq!(node.get(path).await.status, expected, "{path}");
         }

@@ -369,7 +369,7 @@ impl LiveHistory<'_> {
     /// The history item of a current allocation; `None` if the allocation is not in the list.
     fn item(&self, id: AllocationId) -> Option<HoldingView> {
         let (store, allocation) = (self.step.store, self.step.store.allocation(id));
-        let is_listed = !self.step.skips_generation(allocation.generation)
+        let is_listed = !self.step.skips_holding(allocation)
             && live_allocation_matches(store, allocation, self.filter);
         let item = is_listed
             .then(|| history_item(store, AllocationRecord::Live(allocation), self.filter))??;

@@ -128,6 +128,16 @@ impl<'s> ListStep<'s> {
         self.skip_if(generation > self.listing().generation)
     }
 
+    /// Whether a current allocation is too new for a listing of the history. One that continues an older block is
+    /// listed if the history may have dropped the earlier generation, so that its address is not missing.
+    pub(crate) fn skips_holding(&self, allocation: &Allocation) -> bool {
+        let listing = self.listing();
+        let origin = (allocation.lifecycle()).and_then(Lifecycle::origin_generation);
+        let replaces_dropped = origin.is_some_and(|it| it <= listing.generation)
+            && !self.history_reaches(listing.revision);
+        !replaces_dropped && self.skips_generation(allocation.generation)
+    }
+
     /// Whether a pool was created after the first page.
     pub(crate) fn skips_pool(&self, pool: &Pool) -> bool {
         self.skip_if(pool.created_revision > self.listing().revision)

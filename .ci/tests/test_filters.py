@@ -100,7 +100,7 @@ def test_every_script_checks_its_filters() -> None:
 )
 def test_kubernetes_suites(arguments: str, error: str) -> None:
     # Only the parser, so that a fault in it starts no cluster.
-    modules = "PYTHONPATH=deploy/kubernetes/acceptance:cluster-tests/python"
+    modules = "PYTHONPATH=cluster-tests/kubernetes/acceptance:cluster-tests/python"
     check(f"{modules} {sys.executable} -B -c 'import main; main.parse()' {arguments}", error)
 
 

@@ -15,7 +15,7 @@ STAND_IN = '#!/bin/sh\necho "ran ${0##*/}"\n[ "${0##*/}" != "$BROKEN" ]\n'
 def shell(tmp_path):
     """Runs a command in a checkout whose checks only print their names."""
     checks = [f".ci/{name}" for name in ("console", "integrations", "deploy-long", "check-filters")]
-    for name in [*checks, "bin/ipamd", "bin/ipam-chaos", "deploy/kubernetes/acceptance/run"]:
+    for name in [*checks, "bin/ipamd", "bin/ipam-chaos", "cluster-tests/kubernetes/acceptance/run"]:
         path = tmp_path / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(STAND_IN)

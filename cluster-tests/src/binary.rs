@@ -34,15 +34,7 @@ pub fn ipamd_path() -> Result<PathBuf> {
     const WORKSPACE_BINARY: WorkspaceBinary = WorkspaceBinary {
         name: "ipamd",
         variable: IPAMD_PATH_ENV_VAR,
-        sources: &[
-            "types",
-            "allocator",
-            "heap",
-            "raft-store",
-            "api",
-            "backup-dir",
-            "node",
-        ],
+        sources: &["types", "allocator", "raft-store", "api", "node"],
     };
     CACHED_BINARY_PATH
         .get_or_init(|| {
@@ -60,7 +52,7 @@ pub fn ipamctl_path() -> Result<PathBuf> {
     const WORKSPACE_BINARY: WorkspaceBinary = WorkspaceBinary {
         name: "ipamctl",
         variable: IPAMCTL_PATH_ENV_VAR,
-        sources: &["types", "api", "backup-dir", "client", "ctl"],
+        sources: &["types", "api", "raft-store/backup-dir", "client", "ctl"],
     };
     CACHED_BINARY_PATH
         .get_or_init(|| {
@@ -78,7 +70,7 @@ pub fn ipam_cni_path() -> Result<PathBuf> {
     const WORKSPACE_BINARY: WorkspaceBinary = WorkspaceBinary {
         name: "ipam-cni",
         variable: IPAM_CNI_PATH_ENV_VAR,
-        sources: &["types", "api", "client", "cni"],
+        sources: &["types", "api", "client", "integrations/cni"],
     };
     CACHED_BINARY_PATH
         .get_or_init(|| {

@@ -1,4 +1,4 @@
-//! Tests the parts of the Kubernetes API that kubectl does not reach. `deploy/kubernetes/acceptance` runs the real clients.
+//! Tests the parts of the Kubernetes API that kubectl does not reach. `cluster-tests/kubernetes/acceptance` runs the real clients.
 
 use serde_json::{Value, json};
 

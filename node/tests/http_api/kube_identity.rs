@@ -1,4 +1,4 @@
-//! Tests that Kubernetes objects keep their UIDs and blocks. The suite `kubectl-blocks` of `deploy/kubernetes/acceptance` does the
+//! Tests that Kubernetes objects keep their UIDs and blocks. The suite `kubectl-blocks` of `cluster-tests/kubernetes/acceptance` does the
 //! same with Kubernetes' own controllers.
 
 use serde_json::{Value, json};

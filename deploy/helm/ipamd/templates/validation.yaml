@@ -2,7 +2,7 @@
 The checks that values.schema.json cannot express, or not with a readable reason. Renders nothing.
 
 `lookup` lets Helm refuse before it records a revision, but finds nothing when the chart is only rendered. So each such check
-is also in the hook ipamd-secrets (kube/src/preflight.rs), and its values are in "ipamd.guardedValues".
+is also in the hook ipamd-secrets (integrations/kube/src/preflight.rs), and its values are in "ipamd.guardedValues".
 */ -}}
 
 {{- define "ipamd.ipv4Pattern" -}}

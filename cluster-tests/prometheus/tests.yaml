@@ -1,8 +1,8 @@
-# Made for `promtool test rules deploy/prometheus/tests.yaml`: each alert on three nodes, just below its bound, above it,
+# Made for `promtool test rules cluster-tests/prometheus/tests.yaml`: each alert on three nodes, just below its bound, above it,
 # and after it. What an operator reads stands here in full.
 rule_files:
-  - alerts.yaml
-  - recording.yaml
+  - ../../deploy/prometheus/alerts.yaml
+  - ../../deploy/prometheus/recording.yaml
 
 evaluation_interval: 15s
 

@@ -165,7 +165,7 @@ def main():
             good = run_on(Compose(work, options.programs, Path(options.before or BEFORE)), COMPOSE, options)
         elif options.kubeconfig:
             os.environ["KUBECONFIG"] = str(options.kubeconfig)
-            cluster = Elsewhere(work, HERE.parent / "try", options.image, options.before, is_local=False)
+            cluster = Elsewhere(work, WORKSPACE / "deploy/kubernetes/try", options.image, options.before, is_local=False)
             good = run_on(cluster, options.cases["manifests"], options)
         else:
             good = run_locally(work, options)
@@ -216,7 +216,7 @@ def local_pods(context):
     if has_before:
         images.load_ipamd(context.before, "ipamd:before")
     before = "ipamd:before" if has_before else None
-    return Elsewhere(context.work, HERE.parent / "try", "ipamd:latest", before, is_local=True)
+    return Elsewhere(context.work, WORKSPACE / "deploy/kubernetes/try", "ipamd:latest", before, is_local=True)
 
 
 def run_on(cluster, names, options):
@@ -279,7 +279,7 @@ def parse():
     parser.add_argument("--before", help="folder with the binaries of 0.7.0; with --kubeconfig the name of its image")
     parser.add_argument("--tools", type=path, help="install Kubernetes and Helm there, and keep them for the next run")
     parser.add_argument("--pause", action="store_true", help="keep the cluster running after a failure")
-    parser.add_argument("--compose", action="store_true", help="containers of ../../compose.yaml by Docker, no pods")
+    parser.add_argument("--compose", action="store_true", help="containers of deploy/compose.yaml by Docker, no pods")
     parser.add_argument("--kubeconfig", type=path, help="use this cluster, only for `manifests`, in a new namespace")
     parser.add_argument("--image", help="with --kubeconfig: the image to test, as NAME:TAG")
     options = parser.parse_args()

@@ -8,7 +8,7 @@ from pathlib import Path
 from checks.cases import BEFORE, TESTED
 from checks.requests import Endpoint, released
 
-DEPLOY = Path(__file__).resolve().parents[2]
+DEPLOY = Path(__file__).resolve().parents[3] / "deploy"
 PORTS = (7400, 7410, 7420)
 
 

@@ -12,7 +12,7 @@ from typing import Any
 from checks.requests import Failed
 
 CHECKOUT = Path(__file__).resolve().parents[3]
-SCRIPTS = CHECKOUT / "deploy/kubernetes/local-cluster"
+SCRIPTS = CHECKOUT / "cluster-tests/kubernetes/local-cluster"
 CHART = CHECKOUT / "deploy/helm/ipamd"
 NODES = {f"node-{number}": f"10.99.0.1{number}" for number in (1, 2, 3)}
 CONTROL_PLANE = "10.99.0.1"

@@ -1,7 +1,7 @@
 # The forecast needs days of samples, so its test evaluates the rules only once an hour.
 rule_files:
-  - alerts.yaml
-  - recording.yaml
+  - ../../deploy/prometheus/alerts.yaml
+  - ../../deploy/prometheus/recording.yaml
 
 evaluation_interval: 1h
 

@@ -1,7 +1,7 @@
 # For `promtool test rules`: KubeSlice's queries of its counters, while one of two nodes restarts.
 rule_files:
-  - alerts.yaml
-  - kubeslice.yaml
+  - ../../deploy/prometheus/alerts.yaml
+  - ../../deploy/prometheus/kubeslice.yaml
 
 evaluation_interval: 15s
 

@@ -39,7 +39,7 @@ impl MetricCatalog {
 
     #[cfg(test)]
     pub(crate) fn assert_documented(&self) {
-        let page = include_str!("../../../docs/reference/metrics.md");
+        let page = include_str!("../../../../docs/reference/metrics.md");
         for (kind, metrics) in [
             ("gauge", self.gauges),
             ("gauge", self.labeled_gauges),

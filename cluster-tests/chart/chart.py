@@ -7,7 +7,7 @@ from typing import Any
 
 import yaml
 
-DEPLOY = Path(__file__).parents[2]
+DEPLOY = Path(__file__).parents[2] / "deploy"
 POD_NETWORK = "podNetwork.enabled=true,podNetwork.cidr=10.244.0.0/16,podNetwork.hosts={10.99.0.11,10.99.0.12,10.99.0.13}"
 CONTROLLERS = "nodeCidrs.cluster=east,loadBalancers.cluster=east-lb,loadBalancers.pools={services}"
 

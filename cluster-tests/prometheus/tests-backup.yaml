@@ -1,6 +1,6 @@
 # The alerts about backups, which need days of samples. The clock of a test starts at 0.
 rule_files:
-  - alerts.yaml
+  - ../../deploy/prometheus/alerts.yaml
 
 evaluation_interval: 1h
 

@@ -29,9 +29,9 @@ pub mod state;
 mod types;
 
 pub use ipam_types::{
-    access, answer, cascade, cells, class, command, count, edit, filter, history, legacy,
-    lifecycle, listing, name, network_config, owners, plan, prefix, reconcile, recovery, settings,
-    slice, versioned, view, vlan, watch,
+    access, answer, cascade, cells, class, command, count, edit, filter, history, lifecycle,
+    listing, manager_keys, name, network_config, owners, plan, prefix, reconcile, recovery,
+    settings, slice, versioned, view, vlan, watch,
 };
 pub use state::{State, search};
 

@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 
 use ipam_types::command::{FormerUse, Range, Strategy};
-use ipam_types::legacy::{self, LegacyKey};
 use ipam_types::lifecycle::ReclaimPolicy;
+use ipam_types::manager_keys::{self, LegacyKey};
 use ipam_types::prefix::Family;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -213,7 +213,7 @@ pub fn is_automatic_exclusion(pool: &Value, exclusion: &Value) -> bool {
         // Before state version 6, a pool has no `formerAddresses`, so recognize an automatic exclusion by its `reason`.
         return exclusion["reason"]
             .as_str()
-            .and_then(legacy::former_use_of_reason)
+            .and_then(manager_keys::former_use_of_reason)
             .is_some();
     };
     let range = range_of_entry(exclusion);

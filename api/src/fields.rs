@@ -52,7 +52,7 @@ fn default_keep_empty_block_seconds() -> u32 {
     NodeBlock::KEEP_EMPTY_SECONDS_DEFAULT
 }
 
-pub use ipam_types::legacy::{METADATA_ANNOTATION, SPEC_ANNOTATION};
+pub use ipam_types::manager_keys::{METADATA_ANNOTATION, SPEC_ANNOTATION};
 
 /// Maximum length of the value of [`SPEC_ANNOTATION`] or [`METADATA_ANNOTATION`], in bytes.
 pub const LONG_ANNOTATION_BYTES_MAX: usize = 16 << 10;

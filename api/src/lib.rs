@@ -10,7 +10,6 @@
 mod condition;
 pub mod confusables;
 pub mod diff;
-pub mod docs;
 pub mod fields;
 pub mod headers;
 pub mod host_labels;

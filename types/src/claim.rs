@@ -94,7 +94,7 @@ pub struct ClaimSpec {
     /// even against its policy. This field is not stored.
     #[serde(with = "crate::versioned::v5")]
     pub exported: Option<Box<ExportedStatus>>,
-    /// The program that manages the claim. If a request names no manager, the claim's [legacy keys](crate::legacy) may
+    /// The program that manages the claim. If a request names no manager, the claim's [legacy keys](crate::manager_keys) may
     /// name one.
     #[serde(with = "crate::versioned::v6")]
     pub manager: Option<Manager>,

@@ -111,7 +111,7 @@ pub struct PoolSpec {
     /// against the parent's policy. This field is not stored.
     #[serde(with = "crate::versioned::v5")]
     pub exported: Vec<ExportedCidr>,
-    /// The program that manages the pool. If a request names no manager, the pool's [legacy keys](crate::legacy) may
+    /// The program that manages the pool. If a request names no manager, the pool's [legacy keys](crate::manager_keys) may
     /// name one.
     #[serde(with = "crate::versioned::v6")]
     pub manager: Option<Manager>,

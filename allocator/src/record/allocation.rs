@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::types::{
     ClaimLifecycle, ClassChoice, Manager, Name, Owner, Phase, Placement, PoolSelector, Prefix,
     Purpose, Range,
@@ -256,7 +256,7 @@ impl Claim {
 
     /// The manager that the claim's name, labels or annotations declare, if any.
     pub(crate) fn declared_manager(&self) -> Option<Manager> {
-        legacy::declared_claim_manager(
+        manager_keys::declared_claim_manager(
             self.name.as_str(),
             |key| self.label(key).is_some(),
             |key| self.annotation(key).is_some(),

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::types::{
     Address, Alias, Family, Gateway, Manager, Name, PoolOrigin, PoolSpec, Prefix, Range,
     SliceRecord,
@@ -191,7 +191,7 @@ impl Pool {
 
     /// Whether the CNI plugin manages the pool. Before state version 6, only a label of the pool says so.
     pub(crate) fn is_of_cni_network(&self) -> bool {
-        legacy::pool_manager(&self.spec) == Some(Manager::Cni)
+        manager_keys::pool_manager(&self.spec) == Some(Manager::Cni)
     }
 
     /// The addresses that DHCP clients may have leased: the pool's current DHCP ranges, then its former ones.

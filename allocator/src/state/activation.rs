@@ -5,7 +5,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::record::{AllocationId, ClaimMarks, Holder, PoolId};
 use crate::rules::VersionedRule;
 
@@ -63,7 +63,7 @@ fn convert_pool_marks(txn: &mut Txn<'_>, id: PoolId) {
     let mut pool = before.clone();
     pool.next_hops = effective_next_hops(store, before);
     let spec = Arc::make_mut(&mut pool.spec);
-    spec.manager = legacy::pool_manager(spec);
+    spec.manager = manager_keys::pool_manager(spec);
     spec.taken_from = annotated_taken_from(store, before);
     type_exclusions_by_reason(&mut spec.exclude);
     if pool != *before {
@@ -84,7 +84,7 @@ fn convert_claim_marks(txn: &mut Txn<'_>, id: AllocationId) {
         taken_in: !store.pool(before.pool).spec.taken_from.is_empty(),
         ..claim.asked.marks
     };
-    let (key, value) = legacy::MOVED_ANNOTATION;
+    let (key, value) = manager_keys::MOVED_ANNOTATION;
     let moved = before.grace_period().is_some() && claim.annotation(key) == Some(value);
     if marks == claim.asked.marks && !moved {
         return;

@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::ordered_index::IndexKey;
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
@@ -361,5 +361,5 @@ pub(super) fn is_old_block_of_moved_claim(store: &Store, kept: &Allocation) -> b
         && kept.grace_period().is_some()
         && kept
             .claim()
-            .is_some_and(|claim| claim.annotation(legacy::MOVED_ANNOTATION.0).is_some())
+            .is_some_and(|claim| claim.annotation(manager_keys::MOVED_ANNOTATION.0).is_some())
 }

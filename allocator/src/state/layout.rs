@@ -8,7 +8,7 @@ use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::record::{GatewayRole, GatewayRolesByAddress, Pool, PoolBlock};
 use crate::types::{
     Address, Exclusion, ExclusionKind, Family, FormerUse, Gateway, PoolSpec, Prefix, Range,
@@ -346,7 +346,8 @@ pub(super) fn add_dhcp_blocks(reserved: &mut ReservedBlocks, pool: &Pool) {
 
 /// Whether an exclusion records a former gateway.
 pub(super) fn is_former_gateway_exclusion(exclusion: &Exclusion) -> bool {
-    exclusion.first == exclusion.last && legacy::former_use(exclusion) == Some(FormerUse::Gateway)
+    exclusion.first == exclusion.last
+        && manager_keys::former_use(exclusion) == Some(FormerUse::Gateway)
 }
 
 /// Whether an exclusion records the network, broadcast or anycast address of a former subnet.

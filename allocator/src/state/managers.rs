@@ -1,10 +1,10 @@
 //! Changes the manager of a claim or pool, only on an explicit request, and keeps it in agreement with the
-//! [legacy keys](crate::legacy) (invariant 24).
+//! [legacy keys](crate::manager_keys) (invariant 24).
 
 use alloc::format;
 
-use crate::legacy;
-use crate::legacy::{LegacyKey, LegacyKeys};
+use crate::manager_keys;
+use crate::manager_keys::{LegacyKey, LegacyKeys};
 use crate::rules::VersionedRule;
 use crate::types::{ClaimSpec, Labels, LabelsChange, Manager, PoolSpec, Rejection};
 
@@ -32,8 +32,8 @@ pub(super) struct Metadata<'a> {
 impl<'a> Metadata<'a> {
     pub(super) fn of_claim(spec: &'a mut ClaimSpec) -> Self {
         Self {
-            keys: legacy::CLAIM_KEYS,
-            by_name: legacy::is_cni_claim_name(spec.name.as_str()).then_some(Manager::Cni),
+            keys: manager_keys::CLAIM_KEYS,
+            by_name: manager_keys::is_cni_claim_name(spec.name.as_str()).then_some(Manager::Cni),
             manager: &mut spec.manager,
             labels: &mut spec.labels,
             annotations: &mut spec.annotations,
@@ -42,7 +42,7 @@ impl<'a> Metadata<'a> {
 
     pub(super) fn of_pool(spec: &'a mut PoolSpec) -> Self {
         Self {
-            keys: legacy::POOL_KEYS,
+            keys: manager_keys::POOL_KEYS,
             by_name: None,
             manager: &mut spec.manager,
             labels: &mut spec.labels,
@@ -72,7 +72,7 @@ impl<'a> Metadata<'a> {
 
 /// The manager to store for a new claim; `None` if the claim has no manager, and always before state version 6.
 pub(super) fn manager_to_store(store: &Store, spec: &ClaimSpec) -> Option<Manager> {
-    legacy::claim_manager(spec).filter(|_| store.is_rule_active(VersionedRule::MarksAreTyped))
+    manager_keys::claim_manager(spec).filter(|_| store.is_rule_active(VersionedRule::MarksAreTyped))
 }
 
 /// Applies an edit's changes to the labels, annotations and manager. Rejects a stated manager that contradicts the

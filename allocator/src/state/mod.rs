@@ -47,7 +47,7 @@
 //!     From state version 6 on, the next hops of its effective routes are among its gateways.
 //! 23. A pool's current and former DHCP ranges are disjoint, lie in the pool and in none of its children, and are among the
 //!     addresses that it excludes (invariant 15).
-//! 24. From state version 6 on, every exclusion has a kind, and an object that declares a manager (see [`crate::legacy`]) has it.
+//! 24. From state version 6 on, every exclusion has a kind, and an object that declares a manager (see [`crate::manager_keys`]) has it.
 //! 25. A pool's field `vlan` is a number, which its label and any parameter of that name repeat.
 //! 26. A pool's status says whether the pool is exhausted, and whether it has allocations that violate its policy.
 //!     Only [`State::verify_with_pool_statuses`] checks this.

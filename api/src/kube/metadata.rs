@@ -12,7 +12,7 @@ use super::schema::{OWNER_REFERENCES_SHAPE, conform_to_shape};
 use crate::fields::{METADATA_ANNOTATION, SPEC_ANNOTATION};
 use crate::scalar::Time;
 
-pub use ipam_types::legacy::NAMESPACE_ANNOTATION;
+pub use ipam_types::manager_keys::NAMESPACE_ANNOTATION;
 
 /// The annotation that shows the block of a claim or child pool. ipamd does not store the annotation. An object that is
 /// created with the annotation gets that block, so that a backup tool that drops `status` still restores the same

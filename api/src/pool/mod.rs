@@ -8,8 +8,8 @@ mod request;
 pub(crate) mod status;
 
 use ipam_types::command::{self, ChildBlock, PRIORITY_DEFAULT, PoolSource, Strategy};
-use ipam_types::legacy;
 use ipam_types::lifecycle::ReclaimPolicy;
+use ipam_types::manager_keys;
 use ipam_types::name::{Name, Owner};
 use ipam_types::prefix::{Address, Family, Prefix};
 use ipam_types::view::{self, PoolView};
@@ -246,7 +246,7 @@ impl Pool {
     pub fn manager(&self) -> Option<command::Manager> {
         match &self.status.manager {
             Some(shown) => parse::manager(shown).ok(),
-            None => legacy::POOL_KEYS.declared_manager(
+            None => manager_keys::POOL_KEYS.declared_manager(
                 |key| self.labels.0.contains_key(key),
                 |key| self.annotations.0.contains_key(key),
             ),

@@ -1,7 +1,7 @@
 //! The `status` of a pool: effective settings, capacity and conditions.
 
 use ipam_types::command::{self, ExportedCidr, Gateway, Inherited, PoolSource, Sharing};
-use ipam_types::legacy;
+use ipam_types::manager_keys;
 use ipam_types::name::Name;
 use ipam_types::prefix::{Address, Family};
 use ipam_types::view::{self, PoolPhase, PoolView};
@@ -301,7 +301,7 @@ impl From<&PoolView> for PoolStatus {
             family: view.family,
             aliases: view.spec.aliases.iter().map(Alias::from).collect(),
             alias_of: view.alias_of.clone(),
-            manager: legacy::pool_manager(&view.spec).map(|it| it.as_str().to_owned()),
+            manager: manager_keys::pool_manager(&view.spec).map(|it| it.as_str().to_owned()),
             taken_from: view.spec.taken_from.iter().cloned().collect(),
             former_addresses: view
                 .former_addresses

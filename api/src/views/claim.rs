@@ -3,8 +3,8 @@
 use std::fmt::Write;
 
 use ipam_types::command::{ClaimFrom, Manager, Placement};
-use ipam_types::legacy;
 use ipam_types::lifecycle::ReclaimPolicy;
+use ipam_types::manager_keys;
 use ipam_types::name::{Name, Owner};
 use ipam_types::prefix::{Address, Family};
 use ipam_types::view::{ClaimView, Phase};
@@ -245,7 +245,7 @@ impl Claim {
     pub fn manager(&self) -> Option<Manager> {
         match &self.status.manager {
             Some(shown) => Manager::ALL.into_iter().find(|it| it.as_str() == shown),
-            None => legacy::declared_claim_manager(
+            None => manager_keys::declared_claim_manager(
                 self.name.as_str(),
                 |key| self.labels.0.contains_key(key),
                 |key| self.annotations.0.contains_key(key),
@@ -326,7 +326,7 @@ impl From<&ClaimView> for ClaimStatus {
             pool,
             generation: view.generation,
             grown_from: view.grown_from,
-            manager: legacy::claim_manager(&view.spec).map(|it| it.as_str().to_owned()),
+            manager: manager_keys::claim_manager(&view.spec).map(|it| it.as_str().to_owned()),
             moved: view.moved,
             taken_in: view.taken_in,
             returned: view.returned,

@@ -12,7 +12,7 @@ use api::problem::Code;
 use api::requests::ClaimCreate;
 use client::Client;
 use ipam_types::command::{FormerUse, Manager};
-use ipam_types::legacy;
+use ipam_types::manager_keys;
 use ipam_types::name::Name;
 use serde_json::{Value, json};
 
@@ -112,13 +112,13 @@ pub fn from_status(fields: &Document, status: &Value) -> Document {
 /// of its exclusions, and `takenFrom` from an annotation.
 pub fn from_legacy_text(fields: &Document) -> Document {
     let former = list_items(fields, "exclude").filter_map(|one| {
-        let was = legacy::former_use_of_reason(one["reason"].as_str()?)?;
+        let was = manager_keys::former_use_of_reason(one["reason"].as_str()?)?;
         let range = range_of_entry(one).filter(|it| it.first == it.last)?;
         Some(json!({ "addresses": range.first, "was": was.as_str() }))
     });
     let source = fields
         .get("annotations")
-        .and_then(|all| Name::new(all[legacy::TAKEN_FROM_ANNOTATION].as_str()?).ok());
+        .and_then(|all| Name::new(all[manager_keys::TAKEN_FROM_ANNOTATION].as_str()?).ok());
     let marks: [(&str, Vec<Value>); 2] = [
         ("formerAddresses", former.collect()),
         (
@@ -145,7 +145,7 @@ fn has_legacy_form(request: &Document, mark: &str) -> bool {
         |key: &str| has("annotations", key),
     );
     let declared = match mark {
-        "takenFrom" => return has_annotation(legacy::TAKEN_FROM_ANNOTATION),
+        "takenFrom" => return has_annotation(manager_keys::TAKEN_FROM_ANNOTATION),
         "formerAddresses" => {
             return list_items(request, mark).all(|one| {
                 !is_dhcp_range(one)
@@ -154,14 +154,14 @@ fn has_legacy_form(request: &Document, mark: &str) -> bool {
             });
         }
         _ if request.contains_key("cidrs") || request.contains_key("parent") => {
-            legacy::POOL_KEYS.declared_manager(has_label, has_annotation)
+            manager_keys::POOL_KEYS.declared_manager(has_label, has_annotation)
         }
         _ => {
             let name = request
                 .get("name")
                 .and_then(Value::as_str)
                 .unwrap_or_default();
-            legacy::declared_claim_manager(name, has_label, has_annotation)
+            manager_keys::declared_claim_manager(name, has_label, has_annotation)
         }
     };
     declared.is_some_and(|it| value == it.as_str())

@@ -6,7 +6,7 @@ use api::fields::{self, Labels, PoolRef};
 use api::pool_selector::{MatchExpression, MatchOperator, PoolSelector};
 use api::requests::{Batch, BatchOperation, ClaimCreate};
 use api::views::Pool;
-use ipam_types::legacy::CNI_NETWORK_LABEL;
+use ipam_types::manager_keys::CNI_NETWORK_LABEL;
 use ipam_types::prefix::{Address, Prefix};
 
 use crate::config::addresses::{AddressConfig, AddressSources, NodeBlock};

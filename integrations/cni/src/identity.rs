@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use api::fields::Labels;
-use ipam_types::legacy::CNI_CLAIM_PREFIX;
+use ipam_types::manager_keys::CNI_CLAIM_PREFIX;
 use sha2::{Digest, Sha256};
 
 use crate::call::Attachment;
@@ -107,7 +107,7 @@ pub(crate) fn truncated_sha256_hex(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ipam_types::legacy::is_cni_claim_name;
+    use ipam_types::manager_keys::is_cni_claim_name;
 
     use super::*;
 

@@ -15,7 +15,7 @@ use api::requests::{PoolCreate, TenantCreate};
 use api::views::Pool;
 use client::{Client, Consistency};
 use ipam_types::command::Strategy;
-use ipam_types::legacy::CNI_NETWORK_LABEL;
+use ipam_types::manager_keys::CNI_NETWORK_LABEL;
 use ipam_types::name::Name;
 use ipam_types::prefix::{Address, Prefix, address_number, blocks_of};
 

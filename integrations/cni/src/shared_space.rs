@@ -14,7 +14,7 @@ use api::fields::{Exclusion, Labels, PoolCidr, PoolRef};
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::{Allocation, Pool};
 use client::{Consistency, Filter, Pager};
-use ipam_types::legacy::{CNI_PROBE_CLAIM, is_cni_claim_name};
+use ipam_types::manager_keys::{CNI_PROBE_CLAIM, is_cni_claim_name};
 use ipam_types::name::Name;
 use ipam_types::prefix::{Address, Prefix};
 use ipam_types::view::{Phase, Purpose};

@@ -16,7 +16,7 @@ use api::fields::{Labels, NodeBlock};
 use api::requests::ClaimCreate;
 use api::views::{Claim, Pool, TenantRecovery};
 use client::{Client, Filter};
-use ipam_types::legacy::POD_IP_LABEL;
+use ipam_types::manager_keys::POD_IP_LABEL;
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
 use tokio::time::Instant;

@@ -10,7 +10,7 @@ use api::problem::Code;
 use api::requests::{PoolCreate, PoolResize};
 use api::views::Pool;
 use client::{Client, Filter};
-use ipam_types::legacy::CNI_NETWORK_LABEL;
+use ipam_types::manager_keys::CNI_NETWORK_LABEL;
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
 use serde_json::json;

@@ -4,7 +4,7 @@
 use api::diff::keep_automatic_exclusions;
 use api::problem::Code;
 use ipam_types::command::FormerUse;
-use ipam_types::legacy::{TERRAFORM_MARKER_ANNOTATION, TERRAFORM_NEXT_OWNER_ANNOTATION};
+use ipam_types::manager_keys::{TERRAFORM_MARKER_ANNOTATION, TERRAFORM_NEXT_OWNER_ANNOTATION};
 use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;

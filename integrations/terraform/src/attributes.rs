@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use api::diff::Fields;
 use api::requests::{ClaimCreate, PoolCreate, TenantCreate};
-use ipam_types::legacy::{self, LegacyKeys};
+use ipam_types::manager_keys::{self, LegacyKeys};
 use serde_json::{Value, json};
 
 use crate::schema::AttributeRole::{
@@ -102,8 +102,8 @@ impl ResourceKind {
     pub(crate) fn legacy_keys(self) -> Option<LegacyKeys> {
         match self {
             Self::Tenant => None,
-            Self::Pool => Some(legacy::POOL_KEYS),
-            Self::Claim => Some(legacy::CLAIM_KEYS),
+            Self::Pool => Some(manager_keys::POOL_KEYS),
+            Self::Claim => Some(manager_keys::CLAIM_KEYS),
         }
     }
 

@@ -3,7 +3,7 @@
 use api::Problem;
 use api::requests::{ClaimCreate, Naming, PoolCreate, TenantCreate};
 use ipam_types::command::Command;
-use ipam_types::legacy::{TERRAFORM_MARKER_ANNOTATION, TERRAFORM_NEXT_OWNER_ANNOTATION};
+use ipam_types::manager_keys::{TERRAFORM_MARKER_ANNOTATION, TERRAFORM_NEXT_OWNER_ANNOTATION};
 use ipam_types::name::Name;
 use ipam_types::prefix::Prefix;
 use serde_json::{Value, json};

@@ -8,7 +8,7 @@
 //!    resource's destroy then finds another marker, and leaves the block alone.
 //! 3. A plan refuses two resources with one name, and a resource whose object no longer belongs to it.
 
-use ipam_types::legacy::TERRAFORM_NEXT_OWNER_ANNOTATION;
+use ipam_types::manager_keys::TERRAFORM_NEXT_OWNER_ANNOTATION;
 use ipam_types::name::{LABEL_VALUE_BYTES_MAX, Name};
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Validates a resource's configuration, and plans its change: an update in place, or a replacement if the block must change.
 
 use api::Problem;
-use ipam_types::legacy::TERRAFORM_MARKER_ANNOTATION;
+use ipam_types::manager_keys::TERRAFORM_MARKER_ANNOTATION;
 use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;

@@ -1,7 +1,7 @@
 //! Reads an object into the state, for a refresh or an import.
 
 use api::diff::is_automatic_exclusion;
-use ipam_types::legacy::{TAKEN_FROM_ANNOTATION, TERRAFORM_MARKER_ANNOTATION};
+use ipam_types::manager_keys::{TAKEN_FROM_ANNOTATION, TERRAFORM_MARKER_ANNOTATION};
 use serde_json::{Value, json};
 
 use crate::attributes::ResourceKind;

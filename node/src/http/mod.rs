@@ -13,6 +13,7 @@
 
 pub(crate) mod access;
 pub(crate) mod answer;
+mod api_docs;
 pub(crate) mod budget;
 pub(crate) mod call;
 pub(crate) mod caller;

@@ -100,7 +100,10 @@ async fn api_docs_have_the_right_content_type_and_are_self_contained() {
 
 #[test]
 fn api_docs_use_the_colours_of_the_console() {
-    let (page, console) = (api::docs::page(), include_str!("../../ui/styles/base.css"));
+    let (page, console) = (
+        include_str!("../../src/http/api_docs/page.css"),
+        include_str!("../../ui/styles/base.css"),
+    );
     let variables: Vec<&str> = page
         .lines()
         .filter(|line| line.starts_with("  --"))

@@ -11,7 +11,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{
     Allocation, AllocationId, Claim, GracePeriod, Holder, Lease, Lifecycle, PackedLabels, PoolId,
@@ -360,7 +360,7 @@ fn build_imported_claim_record(
         (lifecycle.in_use_at_ms, lifecycle.in_use_revision) = (Some(wall_ms), Some(revision));
     }
     if status.phase == Phase::Released {
-        let (key, value) = legacy::MOVED_ANNOTATION;
+        let (key, value) = manager_keys::MOVED_ANNOTATION;
         let is_annotated = spec
             .annotations
             .get(key)

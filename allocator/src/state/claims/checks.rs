@@ -3,7 +3,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::record::PoolId;
 use crate::state::class_rules::claims::lifecycle_limits;
 use crate::state::managers::check_manager_agrees;
@@ -112,7 +112,7 @@ pub(crate) fn validate_claim_fields(spec: &ClaimSpec) -> Result<(), Rejection> {
     }
     if spec.manager.is_some() {
         let (labels, annotations) = (&spec.labels, &spec.annotations);
-        let declared = legacy::declared_claim_manager(
+        let declared = manager_keys::declared_claim_manager(
             spec.name.as_str(),
             |key| labels.contains_key(key),
             |key| annotations.contains_key(key),

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::state::find::{
     claim_find, resolve_pool_reference, resolve_pools_for_block, tenant_find_or_reject,
@@ -80,7 +80,7 @@ fn claim_decide(
         && existing.is_none()
         && !spec.recovery
         && spec.exported.is_none()
-        && legacy::claim_manager(spec) == Some(Manager::Cni)
+        && manager_keys::claim_manager(spec) == Some(Manager::Cni)
     {
         check_claim_pools_open(
             store,

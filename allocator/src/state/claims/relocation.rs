@@ -14,7 +14,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::record::{
     Allocation, AllocationId, Claim, Holder, Lifecycle, PreviousAllocationTimes, TenantId,
 };
@@ -73,7 +73,7 @@ pub(crate) fn claim_rename(txn: &mut Txn<'_>, rename: &ClaimRename) -> Result<Ou
     if is_name_of_cni_plugin(store, &rename.new_name) {
         let allowed = format!(
             "a name that does not start with {}",
-            legacy::CNI_CLAIM_PREFIX
+            manager_keys::CNI_CLAIM_PREFIX
         );
         return Err(invalid_field_rejection(
             "name",
@@ -210,7 +210,7 @@ fn check_claim_may_move_or_rename<'s>(
     } else {
         claim.declared_manager()
     };
-    let key = legacy::TERRAFORM_MARKER_ANNOTATION;
+    let key = manager_keys::TERRAFORM_MARKER_ANNOTATION;
     let problem = match (manager, claim.annotation(key)) {
         _ if claim.holds_carved_pool() => {
             String::from("holds a range, which its class finds by the scope")
@@ -240,9 +240,9 @@ fn check_claim_may_move_or_rename<'s>(
 
 fn is_name_of_cni_plugin(store: &Store, name: &Name) -> bool {
     if store.is_rule_active(VersionedRule::MarksAreTyped) {
-        legacy::is_cni_claim_name(name.as_str())
+        manager_keys::is_cni_claim_name(name.as_str())
     } else {
-        name.as_str().starts_with(legacy::CNI_CLAIM_PREFIX)
+        name.as_str().starts_with(manager_keys::CNI_CLAIM_PREFIX)
     }
 }
 
@@ -301,7 +301,7 @@ fn release_block_after_move(txn: &mut Txn<'_>, id: AllocationId) -> Result<(), R
     let mut spec = claim_view_by_id(store, id).spec;
     let is_typed = store.is_rule_active(VersionedRule::MarksAreTyped);
     if !is_typed || spec.annotations.len() < LABELS_MAX {
-        let (key, value) = legacy::MOVED_ANNOTATION;
+        let (key, value) = manager_keys::MOVED_ANNOTATION;
         spec.annotations.insert(key.into(), value.into());
     }
     check_label_counts(&spec.labels, &spec.annotations)?;

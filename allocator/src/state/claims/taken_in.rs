@@ -11,7 +11,7 @@
 use alloc::vec::Vec;
 use core::iter;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::record::{Allocation, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::find::{is_block_in_referenced_pool, pools_by_name_or_alias};
@@ -110,7 +110,7 @@ fn ancestors_of_inserted_pool(store: &Store, id: PoolId) -> impl Iterator<Item =
             && pool
                 .spec
                 .annotations
-                .contains_key(legacy::TAKEN_FROM_ANNOTATION)
+                .contains_key(manager_keys::TAKEN_FROM_ANNOTATION)
     };
     let parent = pool.parent_id().filter(|_| has_taken_in);
     iter::successors(parent, |id| store.pool(*id).parent_id())

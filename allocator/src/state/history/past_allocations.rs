@@ -5,7 +5,7 @@
 use alloc::string::String;
 use alloc::sync::Arc;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::record::{
     Allocation, EndedAllocation, Event, Extras, Holder, Lifecycle, Pool, Replaced, seconds_to_ms,
 };
@@ -134,8 +134,12 @@ pub(super) fn succession_of_record(
         }
         AllocationRecord::Ended(ended) => ended,
     };
-    let is_annotated =
-        |extras: &Extras| extras.annotations.get(legacy::MOVED_ANNOTATION.0).is_some();
+    let is_annotated = |extras: &Extras| {
+        extras
+            .annotations
+            .get(manager_keys::MOVED_ANNOTATION.0)
+            .is_some()
+    };
     let is_untyped_move =
         ended.gone <= values_known_from(store) && ended.optional_fields().is_some_and(is_annotated);
     match ended.freed? {

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use ipam_types::prefix_set::{coalesce_blocks, subnets};
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::record::{MemoryFootprint, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::find::pool_find_or_reject;
@@ -280,12 +280,13 @@ fn add_missing_metadata(spec: &mut PoolSpec, other: &PoolSpec) {
 fn merge_marks(spec: &mut PoolSpec, kept: &PoolSpec, other: &PoolSpec) {
     if !kept
         .annotations
-        .contains_key(legacy::TERRAFORM_MARKER_ANNOTATION)
+        .contains_key(manager_keys::TERRAFORM_MARKER_ANNOTATION)
     {
-        spec.annotations.remove(legacy::TERRAFORM_MARKER_ANNOTATION);
+        spec.annotations
+            .remove(manager_keys::TERRAFORM_MARKER_ANNOTATION);
     }
     if other.manager == Some(Manager::Cni) {
-        spec.manager = legacy::POOL_KEYS
+        spec.manager = manager_keys::POOL_KEYS
             .manager_in(&spec.labels, &spec.annotations)
             .or(other.manager);
     }
@@ -312,7 +313,7 @@ fn check_child_has_no_other_owner(parent: &PoolSpec, child: &PoolSpec) -> Result
 fn inherit_taken_from_annotation(parent: &mut PoolSpec, child: &PoolSpec) {
     let Some((key, from)) = child
         .annotations
-        .get_key_value(legacy::TAKEN_FROM_ANNOTATION)
+        .get_key_value(manager_keys::TAKEN_FROM_ANNOTATION)
     else {
         return;
     };

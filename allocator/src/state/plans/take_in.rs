@@ -10,7 +10,7 @@ use core::ops::ControlFlow;
 
 use ipam_types::prefix_set::subtract_blocks;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::record::{AllocationId, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::find::tenant_name;
@@ -144,7 +144,7 @@ fn spec_with_parent_settings(own: &PoolSpec, parent: &PoolSpec, cidrs: &[Prefix]
         lifecycle: parent.lifecycle,
         max_retention_seconds: parent.max_retention_seconds,
         annotations: Labels::from([(
-            legacy::TAKEN_FROM_ANNOTATION.into(),
+            manager_keys::TAKEN_FROM_ANNOTATION.into(),
             parent.name.as_str().into(),
         )]),
         ..own.clone()

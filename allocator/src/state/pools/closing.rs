@@ -8,7 +8,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::record::{Closure, Pool, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::find::pool_find_or_reject;
@@ -141,7 +141,7 @@ pub(crate) fn new_pool_closed_state(
         Some(_) | None if has_controllers && origin == PoolCreationOrigin::Recovery => true,
         Some(_) | None => {
             let is_in_use = origin == PoolCreationOrigin::Recovery;
-            let has_pods = legacy::pool_manager(spec) == Some(Manager::Cni);
+            let has_pods = manager_keys::pool_manager(spec) == Some(Manager::Cni);
             if store.meta().recovering {
                 is_in_use
                     || has_pods

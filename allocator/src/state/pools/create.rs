@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::mem::take;
 
 use crate::free::AddressSpan;
-use crate::legacy;
+use crate::manager_keys;
 use crate::record::{Closure, GatewayRolesByAddress, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::class_rules::offers::pool_classes_check;
@@ -162,7 +162,7 @@ fn pool_create_decide(
     if spec.manager.is_some() {
         check_manager_agrees(
             spec.manager,
-            legacy::POOL_KEYS.manager_in(&spec.labels, &spec.annotations),
+            manager_keys::POOL_KEYS.manager_in(&spec.labels, &spec.annotations),
         )?;
     }
     let tenant = tenant_find_or_reject(store, &spec.tenant)?;
@@ -224,7 +224,7 @@ fn resolve_new_pool_marks(store: &Store, record: &mut Pool, request: &PoolSpec) 
     if is_old_export {
         Arc::make_mut(&mut record.spec).taken_from = annotated_taken_from(store, record);
     }
-    Arc::make_mut(&mut record.spec).manager = legacy::pool_manager(request);
+    Arc::make_mut(&mut record.spec).manager = manager_keys::pool_manager(request);
 }
 
 /// Compares a request with the existing pool of its name.

@@ -12,7 +12,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::record::{FormerDhcpRange, Pool, PoolId, seconds_to_ms};
 use crate::rules::VersionedRule;
 use crate::state::store::Store;
@@ -163,7 +163,7 @@ pub(crate) fn type_exclusions_by_reason(exclude: &mut [Exclusion]) {
 }
 
 fn kind_by_reason(one: &Exclusion) -> ExclusionKind {
-    let was = legacy::former_use_of_reason(&one.reason).filter(|_| one.first == one.last);
+    let was = manager_keys::former_use_of_reason(&one.reason).filter(|_| one.first == one.last);
     was.map_or(ExclusionKind::Listed, ExclusionKind::Former)
 }
 

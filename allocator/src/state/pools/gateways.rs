@@ -8,7 +8,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::record::{GatewayRole, GatewayRolesByAddress, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::layout;
@@ -143,7 +143,7 @@ pub(super) fn omitted_automatic_exclusions(
     left_out
         .filter_map(|exclusion| {
             Some(Exclusion {
-                reason: legacy::former_use(exclusion)?.reason().into(),
+                reason: manager_keys::former_use(exclusion)?.reason().into(),
                 ..exclusion.clone()
             })
         })

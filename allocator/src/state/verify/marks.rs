@@ -2,7 +2,7 @@
 
 use alloc::format;
 
-use crate::legacy;
+use crate::manager_keys;
 use crate::rules::VersionedRule;
 use crate::state::store::Store;
 use crate::types::{Exclusion, ExclusionKind, FormerUse};
@@ -24,7 +24,7 @@ pub(super) fn verify_marks(store: &Store) -> Result<(), VerifyFailure> {
     };
     for (_, pool) in store.tables().pools.iter() {
         let spec = &pool.spec;
-        let declared = legacy::POOL_KEYS.manager_in(&spec.labels, &spec.annotations);
+        let declared = manager_keys::POOL_KEYS.manager_in(&spec.labels, &spec.annotations);
         let is_valid = declared.is_none_or(|manager| spec.manager == Some(manager))
             && spec.exclude.iter().all(is_typed)
             && spec.former_addresses.is_none();

@@ -1,7 +1,7 @@
 //! Draws the requests about DHCP ranges, next hops, routers and managers, and those with text that looks like a mark.
 
 use allocator::command::{FormerUse, Manager, Range};
-use allocator::legacy;
+use allocator::manager_keys;
 use allocator::prefix::{Address, Prefix};
 use allocator::view::{ClaimView, PoolView};
 use serde_json::{Value, json};
@@ -36,7 +36,7 @@ pub(super) fn random_network_request(
             json!({ "reclaim": [part.to_string()] })
         }
         (8, _) => json!({ "returnByName": choices.one_in(2), "graceSeconds": 3_600 }),
-        (9, _) => random_metadata_patch(choices, legacy::CNI_NETWORK_LABEL),
+        (9, _) => random_metadata_patch(choices, manager_keys::CNI_NETWORK_LABEL),
         (10, _) => {
             let address = choices
                 .one_of(&former)
@@ -56,7 +56,7 @@ pub(super) fn random_network_request(
                 12 => {
                     json!({ choices.random_word(&["router", "inDhcpRange"]): !choices.one_in(3) })
                 }
-                _ => random_metadata_patch(choices, legacy::POD_IP_LABEL),
+                _ => random_metadata_patch(choices, manager_keys::POD_IP_LABEL),
             };
             return ("PATCH", format!("claims/{}", claim.spec.name), patch);
         }
@@ -115,10 +115,10 @@ fn random_routes(choices: &mut FuzzChoices<'_>, cidr: Prefix) -> Value {
 fn random_metadata_patch(choices: &mut FuzzChoices<'_>, legacy_label: &str) -> Value {
     let value = (!choices.one_in(3)).then(|| choices.random_word(&["true", "p0", "default"]));
     let key = choices.random_word(&[
-        legacy::TERRAFORM_MARKER_ANNOTATION,
-        legacy::NAMESPACE_ANNOTATION,
-        legacy::MOVED_ANNOTATION.0,
-        legacy::TAKEN_FROM_ANNOTATION,
+        manager_keys::TERRAFORM_MARKER_ANNOTATION,
+        manager_keys::NAMESPACE_ANNOTATION,
+        manager_keys::MOVED_ANNOTATION.0,
+        manager_keys::TAKEN_FROM_ANNOTATION,
     ]);
     match choices.below(7) {
         0 => json!({ "labels": null, "annotations": null }),

@@ -9,7 +9,7 @@ use allocator::command::{Command, Envelope, Exclusion, ExclusionKind, FormerUse}
 use allocator::edit::{ClaimChange, ClaimEdit, LabelsChange, PoolChange, PoolEdit};
 use allocator::filter::AllocationFilter;
 use allocator::prefix::Family;
-use allocator::{legacy, rules};
+use allocator::{manager_keys, rules};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -81,8 +81,8 @@ fn misleading_text(random: &mut StdRng) -> Text {
     ]
     .concat();
     let keys = [
-        legacy::MOVED_ANNOTATION.0,
-        legacy::TAKEN_FROM_ANNOTATION,
+        manager_keys::MOVED_ANNOTATION.0,
+        manager_keys::TAKEN_FROM_ANNOTATION,
         "ipamd/other-tenant",
         "dhcp-range",
     ];

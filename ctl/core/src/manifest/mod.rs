@@ -22,7 +22,7 @@ use api::diff::{self, Fields};
 use api::kube::slice_manifest::SliceManifest;
 use api::problem::field_message;
 use api::requests::{ClaimCreate, ClassCreate, PoolCreate, TenantCreate};
-use ipam_types::legacy::{self, METADATA_ANNOTATION, NAMESPACE_ANNOTATION};
+use ipam_types::manager_keys::{self, METADATA_ANNOTATION, NAMESPACE_ANNOTATION};
 use ipam_types::name::Name;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -180,9 +180,9 @@ impl ManifestDocument {
         let keys = match self.key.kind {
             Kind::Pool => {
                 vlan::correct_patch(&mut patch, &self.fields, shown);
-                legacy::POOL_KEYS
+                manager_keys::POOL_KEYS
             }
-            Kind::Claim => legacy::CLAIM_KEYS,
+            Kind::Claim => manager_keys::CLAIM_KEYS,
             Kind::Tenant | Kind::Class => return patch,
         };
         for (field, keys) in [("labels", keys.labels), ("annotations", keys.annotations)] {

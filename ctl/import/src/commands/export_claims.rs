@@ -15,7 +15,7 @@ use client::{Client, Filter, Pager};
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
 use ipam_types::command::FormerUse;
-use ipam_types::legacy;
+use ipam_types::manager_keys;
 use ipam_types::name::Name;
 use ipam_types::prefix::{Address, Prefix};
 use ipam_types::view::Purpose;
@@ -247,7 +247,10 @@ fn reserved_pool_gateways(pool: &Pool) -> impl Iterator<Item = (&Name, Address)>
     } else {
         // Before state version 6, a next hop is not reserved, and only its reason marks a former gateway.
         let former = pool.exclude.iter().filter(|one| {
-            one.reason.as_deref().and_then(legacy::former_use_of_reason) == Some(FormerUse::Gateway)
+            one.reason
+                .as_deref()
+                .and_then(manager_keys::former_use_of_reason)
+                == Some(FormerUse::Gateway)
         });
         former.map(|one| &one.addresses).collect()
     };

@@ -7,7 +7,7 @@ use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, macs_in_label, parse_dns_name}
 use api::views::{Claim, Pool};
 use ctl_servers::DHCP_RANGE_LABEL;
 use ipam_types::command::{Manager, Placement, Range};
-use ipam_types::legacy::TERRAFORM_MARKER_ANNOTATION;
+use ipam_types::manager_keys::TERRAFORM_MARKER_ANNOTATION;
 use ipam_types::name::Name;
 use ipam_types::prefix::{Address, Prefix};
 use ipam_types::view::Phase;

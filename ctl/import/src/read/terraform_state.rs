@@ -6,7 +6,7 @@ use api::diff::Fields;
 use api::host_labels::{DNS_NAME_LABEL, MAC_LABEL, parse_dns_name, parse_mac};
 use api::requests::{ClaimCreate, PoolCreate, TenantCreate};
 use api::vlan::VlanRequest;
-use ipam_types::legacy::TERRAFORM_MARKER_ANNOTATION;
+use ipam_types::manager_keys::TERRAFORM_MARKER_ANNOTATION;
 use ipam_types::name::Name;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};

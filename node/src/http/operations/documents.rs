@@ -8,6 +8,7 @@ use hyper::StatusCode;
 use hyper::header::{CONTENT_SECURITY_POLICY, HeaderValue};
 
 use crate::http::answer::{self, HandlerResult};
+use crate::http::api_docs;
 use crate::http::call::ApiRequest;
 
 /// A content security policy that allows only the page's inline style.
@@ -25,7 +26,7 @@ pub(super) fn openapi_show(call: &ApiRequest) -> HandlerResult {
 }
 
 pub(super) fn docs_show(call: &ApiRequest) -> HandlerResult {
-    static API_DOCS_HTML: LazyLock<Bytes> = LazyLock::new(|| Bytes::from(api::docs::page()));
+    static API_DOCS_HTML: LazyLock<Bytes> = LazyLock::new(|| Bytes::from(api_docs::page()));
     none(call.query())?;
     let html = HeaderValue::from_static("text/html; charset=utf-8");
     let mut response = answer::raw_response(StatusCode::OK, html, API_DOCS_HTML.clone());

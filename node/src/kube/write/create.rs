@@ -3,7 +3,7 @@
 use allocator::State;
 use allocator::answer::Outcome;
 use allocator::command::{ClaimSpec, Command, Manager, PoolSpec};
-use allocator::legacy;
+use allocator::manager_keys;
 use allocator::view::ClaimView;
 use api::kube::metadata::{self, ClaimIdentity};
 use api::kube::saved::Saved;
@@ -121,7 +121,7 @@ pub(super) async fn create_object(
 /// or the state version is too old. Unlike an `IPClaim`, an `IPPool` has no label or annotation that declares
 /// Kubernetes as its manager.
 fn manager_to_request(spec: &PoolSpec, state_version: u32) -> Option<Manager> {
-    (state_version >= MANAGER_STATE_VERSION && legacy::pool_manager(spec).is_none())
+    (state_version >= MANAGER_STATE_VERSION && manager_keys::pool_manager(spec).is_none())
         .then_some(Manager::Kubernetes)
 }
 

@@ -1,9 +1,9 @@
-//! Keeps the [legacy keys](allocator::legacy) that an edit drops without naming them.
+//! Keeps the [legacy keys](allocator::manager_keys) that an edit drops without naming them.
 //!
 //! An edit is sent as the difference between the current and the updated object. If a client replaces the object and
 //! omits such a key, that would look like an explicit removal.
 
-use allocator::legacy::{CLAIM_KEYS, POOL_KEYS, TAKEN_FROM_ANNOTATION};
+use allocator::manager_keys::{CLAIM_KEYS, POOL_KEYS, TAKEN_FROM_ANNOTATION};
 use serde_json::Value;
 
 use crate::kube::resource::KubeObjectRecord;

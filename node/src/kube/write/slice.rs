@@ -14,7 +14,7 @@ use allocator::slice::{
     ClusterChanges, SLICE_CLUSTERS_MAX, SLICE_GRACE_SECONDS, SliceRecord, SliceVersion, SliceWrite,
 };
 use allocator::view::{AllocationView, Phase, PoolView};
-use allocator::{State, legacy};
+use allocator::{State, manager_keys};
 use api::kube::slice_manifest::{SUBNET_SIZE_DEFAULT, SliceManifest};
 use api::kube::translate::{Paths, Translation};
 use api::kube::{Status, Subject, slice_config, slice_ipam, worker_slice_config};
@@ -223,7 +223,7 @@ fn check_claims_are_renamed(
 fn unsuitable_setting(pool: &PoolView) -> Option<String> {
     let spec = &pool.spec;
     let reasons = [
-        legacy::pool_manager(spec).map(|it| format!("it has the manager {}", it.as_str())),
+        manager_keys::pool_manager(spec).map(|it| format!("it has the manager {}", it.as_str())),
         spec.carved_for
             .as_ref()
             .map(|it| format!("it belongs to the class {it}")),
@@ -257,7 +257,7 @@ fn parse_manifest(
 ) -> Result<(SliceManifest, SliceRecord), Status> {
     require_no_finalizers(subject, object)?;
     let has_key = |field: &str, key: &str| !object["metadata"][field][key].is_null();
-    let declared = [legacy::POOL_KEYS, legacy::CLAIM_KEYS]
+    let declared = [manager_keys::POOL_KEYS, manager_keys::CLAIM_KEYS]
         .into_iter()
         .find_map(|keys| {
             keys.declared_manager(

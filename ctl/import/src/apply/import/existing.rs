@@ -9,7 +9,7 @@ use api::problem::Code;
 use api::requests::{Batch, BatchOperation, ClaimCreate, ClaimRename};
 use api::views::Claim;
 use ctl_core::failure::CliError;
-use ipam_types::legacy::CLAIM_KEYS;
+use ipam_types::manager_keys::CLAIM_KEYS;
 use ipam_types::name::Name;
 use ipam_types::view::Phase;
 use serde_json::{Map, Value};

@@ -15,7 +15,7 @@ use api::requests::{ClaimCreate, PoolCreate};
 use client::Client;
 use ctl_core::failure::CliError;
 use ctl_core::output;
-use ipam_types::legacy::{CLAIM_KEYS, declared_claim_manager};
+use ipam_types::manager_keys::{CLAIM_KEYS, declared_claim_manager};
 use ipam_types::name::Name;
 
 use self::target::Target;

@@ -139,7 +139,7 @@ fn container_claim_name(
     index: usize,
 ) -> String {
     let identity = [network, node, container, interface, &index.to_string()].join("\0");
-    let mut name = ipam_types::legacy::CNI_CLAIM_PREFIX.to_owned();
+    let mut name = ipam_types::manager_keys::CNI_CLAIM_PREFIX.to_owned();
     for byte in &Sha256::digest(identity.as_bytes())[..20] {
         write!(name, "{byte:02x}").expect("writing to a string does not fail");
     }

@@ -5,7 +5,7 @@ use api::fields::ClaimPurpose;
 use api::requests::{ClaimCreate, PoolCreate};
 use api::views::Pool;
 use ctl_core::output::{joined, shown};
-use ipam_types::legacy::POOL_KEYS;
+use ipam_types::manager_keys::POOL_KEYS;
 use ipam_types::prefix::Prefix;
 use serde_json::{Map, Value, json};
 

@@ -16,9 +16,9 @@ const PAGE_CSS: &str = include_str!("page.css");
 const LOGO_SVG: &str = r##"<svg viewBox="0 0 20 20" width="18" height="18" fill="#2f6fe4" aria-hidden="true"><rect width="9" height="9" rx="2"/><rect x="11" width="9" height="9" rx="2" opacity=".65"/><rect y="11" width="9" height="9" rx="2" opacity=".65"/><rect x="11" y="11" width="9" height="9" rx="2" opacity=".25"/></svg>"##;
 
 /// The page served at `/docs`.
-pub fn page() -> String {
+pub(crate) fn page() -> String {
     let document: Value =
-        serde_json::from_str(crate::openapi::DOCUMENT).expect("the document is JSON");
+        serde_json::from_str(api::openapi::DOCUMENT).expect("the document is JSON");
     let guide = render_markdown(text(&document["x-guide"]));
     let (contents, reference) = (
         render_contents(&document),
@@ -88,7 +88,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::problem::CATALOGUE;
+    use api::problem::CATALOGUE;
 
     /// The values of the attributes that start with this text.
     fn attribute_values<'a>(page: &'a str, start: &'a str) -> impl Iterator<Item = &'a str> {
@@ -109,7 +109,7 @@ mod tests {
         for id in attribute_values(&page, " id=\"") {
             assert!(ids.insert(id), "{id} stands twice");
         }
-        let operations = crate::routes::operations().map(|operation| operation.id);
+        let operations = api::routes::operations().map(|operation| operation.id);
         let codes = CATALOGUE.iter().map(|entry| entry.name);
         for id in operations
             .chain(codes)

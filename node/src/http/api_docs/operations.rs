@@ -131,7 +131,7 @@ fn render_responses(
     let (mut statuses, mut body) = (Vec::new(), None);
     for (status, response) in members(&operation["responses"]) {
         for (media_type, content) in members(&response["content"]) {
-            if media_type != crate::problem::MEDIA_TYPE {
+            if media_type != api::problem::MEDIA_TYPE {
                 statuses.push(format!(
                     "<p><b>{status}</b> {}</p>\n",
                     render_inline(text(&response["description"]))

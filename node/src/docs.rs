@@ -153,16 +153,7 @@ impl Recorder for MetricDescriptions {
 fn metrics_page_lists_every_metric() {
     let described = MetricDescriptions::default();
     metrics::with_local_recorder(&described, crate::metrics::describe_metrics);
-    let heads = crate::metrics::scrape_metric_headers();
-    for head in heads.split("# HELP ").skip(1) {
-        let (name, help) = head.split_once(' ').unwrap();
-        let kind = if name.ends_with("_total") {
-            "counter"
-        } else {
-            "gauge"
-        };
-        described.add(name, kind, help.lines().next().unwrap());
-    }
+    metrics::with_local_recorder(&described, crate::metrics::describe_scrape_metrics);
     let mut made = String::from("| metric | type | description |\n|---|---|---|\n");
     for (name, (kind, help)) in described.0.into_inner() {
         writeln!(made, "| `{name}` | {kind} | {help} |").unwrap();

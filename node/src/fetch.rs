@@ -1,28 +1,18 @@
-//! A minimal HTTP client for outgoing requests, such as fetching a JWT issuer's keys. Each request has its own connection, a size
-//! limit and a timeout.
+//! Outgoing requests, such as fetching a JWT issuer's keys. Each request has a size limit and a timeout.
 
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 use api::proxy::Proxy;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Limited};
 use hyper::body::Bytes;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION, USER_AGENT};
-use hyper::{Method, Request, Response, StatusCode, Uri};
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::client::legacy::connect::proxy::Tunnel;
-use hyper_util::client::proxy::matcher::Matcher;
-use hyper_util::rt::TokioIo;
-use rustls::pki_types::ServerName;
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, LOCATION};
+use hyper::{Method, Response, StatusCode};
+use reqwest::redirect::Policy;
+use reqwest::{NoProxy, Url};
 use serde_json::Value;
-use tokio::net::TcpStream;
-use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
-use tokio_util::either::Either;
-use tower::ServiceExt;
 
 use crate::text_file;
 use crate::tls::{TlsError, client_config_with_ca};
@@ -46,15 +36,9 @@ pub enum FetchError {
     /// The CA file cannot be used.
     #[error(transparent)]
     Authorities(TlsError),
-    /// The connection or the TLS handshake failed.
+    /// The connection, the proxy or the TLS handshake failed.
     #[error("the connection failed")]
-    Connection(#[source] io::Error),
-    /// The proxy cannot be reached, or refuses the connection. The string is the proxy's URL, without credentials.
-    #[error("the connection through the proxy {0} failed")]
-    Proxy(String, #[source] Box<dyn std::error::Error + Send + Sync>),
-    /// The request was interrupted.
-    #[error("the request was interrupted")]
-    Http(#[source] hyper::Error),
+    Connection(#[source] reqwest::Error),
     /// The response was not 200.
     #[error("the response was {status}")]
     Status {
@@ -72,69 +56,47 @@ pub enum FetchError {
     /// The body is incomplete or too long.
     #[error("the response was interrupted or is larger than 1 MiB")]
     Body(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// No complete response arrived within `FETCH_TIMEOUT`.
+    /// No response arrived within `FETCH_TIMEOUT`.
     #[error("no response within {FETCH_TIMEOUT:?}")]
     Slow,
 }
 
-/// Scheme, host and port of an http or https URL (RFC 6454).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct UrlOrigin {
-    is_https: bool,
-    /// The host in lower case. An IPv6 address is in brackets.
-    host: String,
-    port: u16,
-}
-
-impl UrlOrigin {
-    pub(crate) fn from_url(url: &str) -> Option<Self> {
-        let uri: Uri = url.parse().ok()?;
-        let (is_https, default_port) = match uri.scheme_str()? {
-            "https" => (true, 443),
-            "http" => (false, 80),
-            _ => return None,
-        };
-        Some(Self {
-            is_https,
-            host: uri.host()?.to_ascii_lowercase(),
-            port: uri.port_u16().unwrap_or(default_port),
-        })
-    }
-
-    /// Whether this origin uses https or is on loopback, so that its responses are safe from tampering in transit.
-    pub(crate) fn is_https_or_loopback(&self) -> bool {
-        self.is_https || matches!(&*self.host, "127.0.0.1" | "[::1]" | "localhost")
-    }
-
-    fn scheme(&self) -> &'static str {
-        if self.is_https { "https" } else { "http" }
+impl From<reqwest::Error> for FetchError {
+    fn from(error: reqwest::Error) -> Self {
+        if error.is_timeout() {
+            Self::Slow
+        } else {
+            Self::Connection(error.without_url())
+        }
     }
 }
 
-impl fmt::Display for UrlOrigin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}://{}:{}", self.scheme(), self.host, self.port)
-    }
+/// The scheme, host and port of an http or https URL, as in `https://example.org:8443`.
+pub(crate) fn origin_of(url: &str) -> Option<String> {
+    Some(parse_url(url).ok()?.origin().ascii_serialization())
+}
+
+/// Whether `url` uses https or is on loopback, so that its responses are safe from tampering in transit.
+pub(crate) fn is_https_or_loopback(url: &str) -> bool {
+    parse_url(url).is_ok_and(|url| {
+        url.scheme() == "https"
+            || matches!(url.host_str(), Some("127.0.0.1" | "[::1]" | "localhost"))
+    })
+}
+
+fn parse_url(text: &str) -> Result<Url, FetchError> {
+    let url = Url::parse(text).ok();
+    url.filter(|url| matches!(url.scheme(), "http" | "https"))
+        .ok_or_else(|| FetchError::Address(text.to_owned()))
 }
 
 /// Resolves the `Location` header of a response from `url` to an absolute URL. Returns `None` if the target is invalid
 /// or would not be safe from tampering.
 fn redirect_target(url: &str, location: &str) -> Option<String> {
-    let from = UrlOrigin::from_url(url)?;
-    let location = location.split('#').next()?;
-    let target = if location.starts_with("//") {
-        format!("{}:{location}", from.scheme())
-    } else if location.starts_with('/') {
-        format!("{from}{location}")
-    } else if location.split(['/', '?']).next()?.contains(':') {
-        location.to_owned()
-    } else {
-        let uri: Uri = url.parse().ok()?;
-        let (directory, _) = uri.path().rsplit_once('/')?;
-        format!("{from}{directory}/{location}")
-    };
-    let to = UrlOrigin::from_url(&target)?;
-    (to.is_https || (!from.is_https && to.is_https_or_loopback())).then_some(target)
+    let from = parse_url(url).ok()?;
+    let to = from.join(location).ok()?;
+    (to.scheme() == "https" || (from.scheme() == "http" && is_https_or_loopback(to.as_str())))
+        .then(|| to.into())
 }
 
 /// Reads a file that has one token or secret.
@@ -193,15 +155,13 @@ impl HttpFetcher {
         self.proxy.https.is_some()
     }
 
-    /// Fetches the document at `url`, following redirects to https. The token is sent only to the origin `trusted`.
-    pub(crate) async fn get(
-        &self,
-        url: &str,
-        trusted: Option<&UrlOrigin>,
-    ) -> Result<Vec<u8>, FetchError> {
+    /// Fetches the document at `url`, following redirects to https. The token is sent only to the origin of the URL
+    /// `trusted`.
+    pub(crate) async fn get(&self, url: &str, trusted: &str) -> Result<Vec<u8>, FetchError> {
         let mut url = url.to_owned();
+        // reqwest could follow the redirects, but could not add the token when one leads to the trusted origin.
         for _ in 0..=REDIRECTS_MAX {
-            let is_trusted = UrlOrigin::from_url(&url).as_ref() == trusted;
+            let is_trusted = origin_of(&url) == origin_of(trusted);
             let token = self.token.as_deref().filter(|_| is_trusted);
             let response = self
                 .send(Method::GET, &url, bearer_header_value(token), None)
@@ -246,93 +206,34 @@ impl HttpFetcher {
         authorization: Option<String>,
         body: Option<(&'static str, String)>,
     ) -> Result<Response<Bytes>, FetchError> {
-        let sending = self.send_without_timeout(method, address, authorization, body);
-        let sent = timeout(FETCH_TIMEOUT, sending).await;
-        sent.unwrap_or(Err(FetchError::Slow))
-    }
-
-    async fn send_without_timeout(
-        &self,
-        method: Method,
-        address: &str,
-        authorization: Option<String>,
-        body: Option<(&'static str, String)>,
-    ) -> Result<Response<Bytes>, FetchError> {
-        let invalid = || FetchError::Address(address.to_owned());
-        let uri: Uri = address.parse().map_err(|_| invalid())?;
-        let origin = UrlOrigin::from_url(address).ok_or_else(invalid)?;
-        let authority = uri.authority().ok_or_else(invalid)?;
-        let host = origin.host.trim_matches(['[', ']']);
-        let stream = self.connect(&uri, (host, origin.port)).await?;
-        let stream = if origin.is_https {
-            let name = ServerName::try_from(host.to_owned()).map_err(|_| invalid())?;
-            let connecting = TlsConnector::from(Arc::clone(&self.tls)).connect(name, stream);
-            Either::Left(connecting.await.map_err(FetchError::Connection)?)
-        } else {
-            Either::Right(stream)
-        };
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
-            .await
-            .map_err(FetchError::Http)?;
-        let mut request = Request::builder()
-            .method(method)
-            .uri(uri.path_and_query().map_or("/", |path| path.as_str()))
-            .header(HOST, authority.as_str())
-            .header(USER_AGENT, "ipamd");
+        let url = parse_url(address)?;
+        let mut request = self.client_for(&url)?.request(method, url);
         if let Some(authorization) = authorization {
             request = request.header(AUTHORIZATION, authorization);
         }
-        if let Some((media_type, _)) = body {
-            request = request.header(CONTENT_TYPE, media_type);
+        if let Some((media_type, text)) = body {
+            request = request.header(CONTENT_TYPE, media_type).body(text);
         }
-        let body = body.map_or_default(|(_, text)| text);
-        let request = request
-            .body(Full::new(Bytes::from(body)))
-            .map_err(|_| invalid())?;
-        let exchange = async {
-            let response = sender
-                .send_request(request)
-                .await
-                .map_err(FetchError::Http)?;
-            let (head, body) = response.into_parts();
-            let body = Limited::new(body, FETCH_RESPONSE_BYTES_MAX).collect().await;
-            let body = body.map_err(FetchError::Body)?.to_bytes();
-            Ok(Response::from_parts(head, body))
-        };
-        // Poll the connection, which makes no progress otherwise, but ignore its result: a server or proxy may close
-        // the connection abruptly after a complete response.
-        let driving = async {
-            connection.await.ok();
-            std::future::pending().await
-        };
-        tokio::select! {
-            answered = exchange => answered,
-            never = driving => never,
-        }
+        let (head, body) = Response::from(request.send().await?).into_parts();
+        let body = Limited::new(body, FETCH_RESPONSE_BYTES_MAX).collect().await;
+        let body = body.map_err(FetchError::Body)?.to_bytes();
+        Ok(Response::from_parts(head, body))
     }
 
-    /// Connects to the host and port of `uri`. With a proxy, the connection is a tunnel, so TLS still ends at that
-    /// host.
-    async fn connect(&self, uri: &Uri, address: (&str, u16)) -> Result<TcpStream, FetchError> {
-        let proxy = self.proxy.https.as_ref().and_then(|url| {
-            let matcher = Matcher::builder()
-                .https(url)
-                .no(self.proxy.exceptions_for(uri));
-            // `build_lossy` ignores an invalid proxy URL, but `Proxy` has already validated the URL.
-            matcher.build_lossy().intercept(uri)
-        });
-        let Some(proxy) = proxy else {
-            let stream = TcpStream::connect(address).await;
-            return stream.map_err(FetchError::Connection);
-        };
-        let mut tunnel = Tunnel::new(proxy.uri().clone(), HttpConnector::new());
-        if let Some(credentials) = proxy.basic_auth() {
-            tunnel = tunnel.with_auth(credentials.clone());
+    /// Each request has its own client, because the proxy's exceptions depend on the URL's port.
+    fn client_for(&self, url: &Url) -> reqwest::Result<reqwest::Client> {
+        let mut client = reqwest::Client::builder()
+            .tls_backend_preconfigured(rustls::ClientConfig::clone(&self.tls))
+            .no_proxy()
+            .redirect(Policy::none())
+            .timeout(FETCH_TIMEOUT)
+            .user_agent("ipamd");
+        if let Some(proxy) = &self.proxy.https {
+            let uri = url.as_str().parse().unwrap_or_default();
+            let exceptions = NoProxy::from_string(&self.proxy.exceptions_for(&uri));
+            client = client.proxy(reqwest::Proxy::https(proxy)?.no_proxy(exceptions));
         }
-        match tunnel.oneshot(uri.clone()).await {
-            Ok(stream) => Ok(stream.into_inner()),
-            Err(error) => Err(FetchError::Proxy(proxy.uri().to_string(), error.into())),
-        }
+        client.build()
     }
 }
 
@@ -348,10 +249,10 @@ mod tests {
     fn redirect_is_followed_unless_it_leaves_https() {
         let from = "https://a.example/x/y?z";
         for (location, expected) in [
-            ("https://b.example/k#f", Some("https://b.example/k")),
+            ("https://b.example/k#f", Some("https://b.example/k#f")),
             ("//b.example/k", Some("https://b.example/k")),
-            ("/k?a=b:c", Some("https://a.example:443/k?a=b:c")),
-            ("k", Some("https://a.example:443/x/k")),
+            ("/k?a=b:c", Some("https://a.example/k?a=b:c")),
+            ("k", Some("https://a.example/x/k")),
             ("http://a.example/k", None),
             ("http://127.0.0.1/k", None),
             ("file:///k", None),

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytesize::ByteSize;
 use raft_store::env::RealEnv;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -18,7 +19,7 @@ use crate::http;
 use crate::http::{AccessOptions, BootstrapTokenError, bootstrap_token_if_needed};
 use crate::kube;
 use crate::logging::Log;
-use crate::memory::{ByteSize, LIMIT_BYTES_MIN, Limit, Shares, at_most};
+use crate::memory::{LIMIT_BYTES_MIN, Limit, Shares, at_most};
 use crate::metrics::{self, MetricsError};
 use crate::peers::{Net, SecureNet, TokioNet};
 use crate::process::{self, ShutdownSignals};

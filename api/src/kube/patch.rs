@@ -1,6 +1,9 @@
 //! Patches of JSON values: merge patches (RFC 7396) and JSON patches (RFC 6902).
 
-use serde_json::{Map, Value};
+use json_patch::PatchOperation;
+pub use json_patch::merge;
+use serde::Deserialize;
+use serde_json::Value;
 
 use super::status::Status;
 
@@ -9,26 +12,6 @@ use super::status::Status;
 const PATCH_OPERATIONS_MAX: usize = 100;
 const POINTER_DEPTH_MAX: usize = 6;
 const PATCH_COPY_BYTES_MAX: usize = 16 << 10;
-
-/// Applies a merge patch.
-pub fn merge(target: &mut Value, patch: &Value) {
-    let Value::Object(changes) = patch else {
-        target.clone_from(patch);
-        return;
-    };
-    if !target.is_object() {
-        *target = Map::new().into();
-    }
-    if let Value::Object(fields) = target {
-        for (key, change) in changes {
-            if change.is_null() {
-                fields.remove(key);
-            } else {
-                merge(fields.entry(key).or_insert(Value::Null), change);
-            }
-        }
-    }
-}
 
 /// Applies a strategic merge patch, provided that it means the same as a plain merge patch.
 ///
@@ -77,83 +60,16 @@ pub fn json(target: &mut Value, patch: &Value) -> Result<(), Status> {
     Ok(())
 }
 
-fn apply_patch_operation(target: &mut Value, operation: &Value) -> Result<(), &'static str> {
-    let pointer = |field: &str| {
-        let pointer = operation[field]
-            .as_str()
-            .filter(|pointer| pointer.starts_with('/'));
-        let pointer = pointer.filter(|pointer| pointer.matches('/').count() <= POINTER_DEPTH_MAX);
-        pointer.ok_or("its path or from is not the JSON pointer of a field")
-    };
-    let path = pointer("path")?;
-    let value = || operation.get("value").cloned().ok_or("it has no value");
-    match operation["op"].as_str() {
-        Some("add") => add_at_pointer(target, path, value()?),
-        Some("remove") => remove_at_pointer(target, path).map(drop),
-        Some("replace") => {
-            remove_at_pointer(target, path)?;
-            add_at_pointer(target, path, value()?)
-        }
-        Some("move") => {
-            let moved = remove_at_pointer(target, pointer("from")?)?;
-            add_at_pointer(target, path, moved)
-        }
-        Some("copy") => {
-            let copied = target
-                .pointer(pointer("from")?)
-                .ok_or(MISSING_FIELD_MESSAGE)?
-                .clone();
-            if copied.to_string().len() > PATCH_COPY_BYTES_MAX {
-                return Err("it copies more than 16 KiB");
-            }
-            add_at_pointer(target, path, copied)
-        }
-        Some("test") if *target.pointer(path).unwrap_or(&Value::Null) == value()? => Ok(()),
-        Some("test") => Err("the tested field has another value"),
-        _ => Err("its op is not add, remove, replace, move, copy or test"),
+fn apply_patch_operation(target: &mut Value, operation: &Value) -> Result<(), String> {
+    let operation = PatchOperation::deserialize(operation).map_err(|error| error.to_string())?;
+    if !(1..=POINTER_DEPTH_MAX).contains(&operation.path().count()) {
+        return Err("its path is not the JSON pointer of a field".to_owned());
     }
-}
-
-const MISSING_FIELD_MESSAGE: &str = "the object has no such field";
-
-/// The container of the value at a pointer, and that value's key or index.
-fn resolve_pointer_parent<'a>(
-    target: &'a mut Value,
-    pointer: &str,
-) -> Result<(&'a mut Value, String), &'static str> {
-    let (container, key) = pointer.rsplit_once('/').ok_or(MISSING_FIELD_MESSAGE)?;
-    Ok((
-        target.pointer_mut(container).ok_or(MISSING_FIELD_MESSAGE)?,
-        key.replace("~1", "/").replace("~0", "~"),
-    ))
-}
-
-fn add_at_pointer(target: &mut Value, pointer: &str, value: Value) -> Result<(), &'static str> {
-    match resolve_pointer_parent(target, pointer)? {
-        (Value::Object(fields), key) => drop(fields.insert(key, value)),
-        (Value::Array(items), key) if key == "-" => items.push(value),
-        (Value::Array(items), key) => {
-            let index = key
-                .parse::<usize>()
-                .ok()
-                .filter(|index| *index <= items.len());
-            items.insert(index.ok_or(MISSING_FIELD_MESSAGE)?, value);
-        }
-        _ => return Err(MISSING_FIELD_MESSAGE),
+    if let PatchOperation::Copy(copy) = &operation
+        && let Some(copied) = target.pointer(copy.from.as_str())
+        && copied.to_string().len() > PATCH_COPY_BYTES_MAX
+    {
+        return Err("it copies more than 16 KiB".to_owned());
     }
-    Ok(())
-}
-
-fn remove_at_pointer(target: &mut Value, pointer: &str) -> Result<Value, &'static str> {
-    match resolve_pointer_parent(target, pointer)? {
-        (Value::Object(fields), key) => fields.remove(&key).ok_or(MISSING_FIELD_MESSAGE),
-        (Value::Array(items), key) => {
-            let index = key
-                .parse::<usize>()
-                .ok()
-                .filter(|index| *index < items.len());
-            Ok(items.remove(index.ok_or(MISSING_FIELD_MESSAGE)?))
-        }
-        _ => Err(MISSING_FIELD_MESSAGE),
-    }
+    json_patch::patch(target, &[operation]).map_err(|error| error.kind.to_string())
 }

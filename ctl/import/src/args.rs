@@ -83,7 +83,7 @@ pub struct Import {
     /// Name of a zone whose file has no $ORIGIN; may be repeated with FILE=. A CIDR stands for its reverse zone
     #[arg(long = "origin", value_parser = parse_origin, value_name = "[FILE=]ZONE")]
     pub origins: Vec<ZoneOrigin>,
-    /// Text encoding, such as windows-1251 or gbk [default: UTF-8, else windows-1252]
+    /// Text encoding, such as windows-1251 or gbk [default: guessed]
     #[arg(long, value_parser = parse_encoding, value_name = "NAME")]
     pub encoding: Option<&'static Encoding>,
     /// Grace period of the files' pools, such as 2h; changing an existing one needs --update
@@ -130,7 +130,7 @@ pub struct Compare {
     /// Read only this sheet of a workbook; may be repeated
     #[arg(long = "sheet", conflicts_with = "from", value_name = "NAME")]
     pub sheets: Vec<String>,
-    /// Text encoding [default: UTF-8, else windows-1252]
+    /// Text encoding [default: guessed]
     #[arg(long, value_parser = parse_encoding, value_name = "NAME")]
     pub encoding: Option<&'static Encoding>,
     /// Also list the claims that were not seen, in the networks that the files cover

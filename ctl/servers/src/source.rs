@@ -10,6 +10,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ctl_core::input::text::guess_encoding;
 use encoding_rs::{Encoding, UTF_8, mem};
 
 /// The end of the comment that precedes the records in every published file.
@@ -141,10 +142,11 @@ pub fn to_bytes(text: &str) -> Cow<'_, [u8]> {
     mem::encode_latin1_lossy(text)
 }
 
-/// Decodes byte text (one character for each byte) for display: as UTF-8 if the bytes are valid UTF-8, and otherwise as
-/// Latin-1.
+/// Decodes byte text (one character for each byte) for display. Other text is returned as it is.
 pub fn readable(text: &str) -> String {
-    let bytes: Option<Vec<u8>> = text.chars().map(|it| u8::try_from(it).ok()).collect();
-    let decoded = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
-    decoded.unwrap_or_else(|| text.to_owned())
+    if text.is_ascii() || !mem::is_str_latin1(text) {
+        return text.to_owned();
+    }
+    let bytes = to_bytes(text);
+    guess_encoding(&bytes).decode(&bytes).0.into_owned()
 }

@@ -128,7 +128,7 @@ async fn keep_routes(arguments: &AgentArguments, kubernetes: KubernetesClient) -
         failures.replace_and_return_new(errors.map(|error| format!("{error:#}")));
         let mut problems = Vec::new();
         for pool in agent.pools.values() {
-            let updated = agent.update_routes(pool);
+            let updated = agent.update_routes(pool).await;
             problems.extend(updated.context("cannot list the routes")?);
         }
         // Record an event for only the first new problem. One event is enough to draw attention to the log, which has
@@ -165,7 +165,7 @@ impl<'a> RouteAgent<'a> {
 
     /// Adds and deletes this host's routes to match a pool's blocks. Returns a message for each route that could not be
     /// added or deleted.
-    fn update_routes(&self, known: &PoolWithBlocks) -> Result<Vec<String>> {
+    async fn update_routes(&self, known: &PoolWithBlocks) -> Result<Vec<String>> {
         let cidrs: Vec<Prefix> = known.pool.allocated_cidrs().collect();
         let routing = RoutingSnapshot {
             own_node: &self.arguments.node,
@@ -175,17 +175,17 @@ impl<'a> RouteAgent<'a> {
             knows_all_blocks: known.knows_all_blocks(),
             nodes: &self.nodes,
         };
-        let installed = netlink::list_routes()?.into_iter().collect();
+        let installed = netlink::list_routes().await?.into_iter().collect();
         let mut problems = Vec::new();
         for route in routing.obsolete_routes(&installed) {
             let block = route.destination;
-            match netlink::delete_route(route) {
+            match netlink::delete_route(route).await {
                 Ok(()) => log::log_to_stderr(&format!("deleted the route to {block}")),
                 Err(error) => problems.push(format!("cannot delete the route to {block}: {error}")),
             }
         }
         for (route, owner) in routing.missing_routes(&installed) {
-            problems.extend(install_route(route, owner).err());
+            problems.extend(install_route(route, owner).await.err());
         }
         problems.extend(routing.unroutable_blocks().map(|(block, owner)| {
             format!("cannot route {block}: Node {owner} has no internal IP of that family")
@@ -230,12 +230,12 @@ impl<'a> RouteAgent<'a> {
     }
 }
 
-fn install_route(route: Route, owner: &str) -> Result<(), String> {
+async fn install_route(route: Route, owner: &str) -> Result<(), String> {
     let Route {
         destination,
         gateway,
     } = route;
-    let Err(error) = netlink::add_route(route) else {
+    let Err(error) = netlink::add_route(route).await else {
         log::log_to_stderr(&format!(
             "added a route to {destination} via {gateway} ({owner})"
         ));

@@ -4,38 +4,17 @@
 
 use std::io;
 use std::net::IpAddr;
-use std::os::fd::OwnedFd;
 
+use futures::TryStreamExt;
 use ipam_types::prefix::Prefix;
-use rustix::net::{self, AddressFamily, RecvFlags, SendFlags, SocketType};
+use rtnetlink::packet_route::route::{
+    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteType,
+};
+use rtnetlink::{RouteHandle, RouteMessageBuilder};
 
 /// The routing protocol number that marks the routes that this agent adds. It is not assigned in `linux/rtnetlink.h` or
 /// iproute2's `rt_protos`.
-const ROUTE_PROTOCOL_ID: u8 = 173;
-
-// From `linux/netlink.h` and `linux/rtnetlink.h`.
-const NLMSG_ERROR: u16 = 2;
-const NLMSG_DONE: u16 = 3;
-const RTM_NEWROUTE: u16 = 24;
-const RTM_DELROUTE: u16 = 25;
-const RTM_GETROUTE: u16 = 26;
-const NLM_F_REQUEST: u16 = 0x1;
-const NLM_F_ACK: u16 = 0x4;
-const NLM_F_DUMP: u16 = 0x300;
-const NLM_F_EXCL: u16 = 0x200;
-const NLM_F_CREATE: u16 = 0x400;
-const RTA_DST: u16 = 1;
-const RTA_GATEWAY: u16 = 5;
-const RTA_MULTIPATH: u16 = 9;
-const RTA_VIA: u16 = 18;
-const RTPROT_KERNEL: u8 = 2;
-const AF_UNSPEC: u8 = 0;
-const AF_INET: u8 = 2;
-const AF_INET6: u8 = 10;
-const RT_TABLE_MAIN: u8 = 254;
-const RTN_UNICAST: u8 = 1;
-const NLMSGHDR_BYTES: u16 = 16;
-const RTMSG_BYTES: usize = 12;
+const OWN_PROTOCOL: RouteProtocol = RouteProtocol::Other(173);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Route {
@@ -52,152 +31,106 @@ pub(crate) struct ForeignRoute {
     pub(crate) is_of_interface: bool,
 }
 
-enum ListedRoute {
-    Own(Route),
-    Foreign(ForeignRoute),
-}
-
 /// The routes that [`add_route`] made.
-pub(crate) fn list_routes() -> io::Result<Vec<Route>> {
-    let own = dump_routes()?.filter_map(|route| match route {
-        ListedRoute::Own(route) => Some(route),
-        ListedRoute::Foreign(_) => None,
+pub(crate) async fn list_routes() -> io::Result<Vec<Route>> {
+    let routes = list_main_table().await?;
+    let own = routes
+        .iter()
+        .filter(|it| it.header.protocol == OWN_PROTOCOL);
+    let own = own.filter_map(|route| {
+        let gateway = route.attributes.iter().find_map(|it| match it {
+            RouteAttribute::Gateway(address) => to_ip_address(address),
+            _ => None,
+        });
+        Some(Route {
+            destination: destination_of(route)?,
+            gateway: gateway?,
+        })
     });
     Ok(own.collect())
 }
 
 /// Lists the routes of the main table that `add_route` did not make, except default routes.
-pub(crate) fn list_foreign_routes() -> io::Result<Vec<ForeignRoute>> {
-    let foreign = dump_routes()?.filter_map(|route| match route {
-        ListedRoute::Own(_) => None,
-        ListedRoute::Foreign(route) => Some(route),
+pub(crate) async fn list_foreign_routes() -> io::Result<Vec<ForeignRoute>> {
+    use RouteAttribute::{Gateway, MultiPath, Via};
+
+    let routes = list_main_table().await?;
+    let foreign = routes
+        .iter()
+        .filter(|it| it.header.protocol != OWN_PROTOCOL);
+    let foreign = foreign.filter_map(|route| {
+        let mut attributes = route.attributes.iter();
+        Some(ForeignRoute {
+            destination: destination_of(route)?,
+            has_gateway: attributes.any(|it| matches!(it, Gateway(_) | MultiPath(_) | Via(_))),
+            is_of_interface: route.header.protocol == RouteProtocol::Kernel,
+        })
     });
     Ok(foreign.collect())
 }
 
-fn dump_routes() -> io::Result<impl Iterator<Item = ListedRoute>> {
-    let messages =
-        send_netlink_request(RTM_GETROUTE, NLM_F_DUMP, &encode_rtmsg_header(AF_UNSPEC, 0))?;
-    Ok(messages.into_iter().filter_map(|body| decode_route(&body)))
-}
-
 /// Adds a route to the main table. Fails with `AlreadyExists` if the destination has a route, and with
 /// `NetworkUnreachable` or `HostUnreachable` if the gateway is not on a link.
-pub(crate) fn add_route(route: Route) -> io::Result<()> {
-    let flags = NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL;
-    send_netlink_request(RTM_NEWROUTE, flags, &encode_route(route)).map(drop)
+pub(crate) async fn add_route(route: Route) -> io::Result<()> {
+    let request = connect()?.add(to_message(route));
+    request.execute().await.map_err(to_io_error)
 }
 
 /// Deletes a route that `add_route` made. The kernel checks the protocol number, so another program's route is never
 /// deleted.
-pub(crate) fn delete_route(route: Route) -> io::Result<()> {
-    send_netlink_request(RTM_DELROUTE, NLM_F_ACK, &encode_route(route)).map(drop)
+pub(crate) async fn delete_route(route: Route) -> io::Result<()> {
+    let request = connect()?.del(to_message(route));
+    request.execute().await.map_err(to_io_error)
 }
 
-fn encode_rtmsg_header(family: u8, length: u8) -> Vec<u8> {
-    let mut body = vec![
-        family,
-        length,
-        0,
-        0,
-        RT_TABLE_MAIN,
-        ROUTE_PROTOCOL_ID,
-        0,
-        RTN_UNICAST,
-    ];
-    body.resize(RTMSG_BYTES, 0);
-    body
+/// Opens a netlink socket, which closes when its last request has ended.
+fn connect() -> io::Result<RouteHandle> {
+    let (connection, handle, _) = rtnetlink::new_connection()?;
+    tokio::spawn(connection);
+    Ok(handle.route())
 }
 
-fn encode_route(route: Route) -> Vec<u8> {
-    let (family, attribute_bytes) = match route.gateway {
-        IpAddr::V4(_) => (AF_INET, 8_u16),
-        IpAddr::V6(_) => (AF_INET6, 20),
-    };
-    let mut body = encode_rtmsg_header(family, route.destination.length());
-    let destination = route.destination.first();
-    for (kind, address) in [(RTA_DST, destination), (RTA_GATEWAY, route.gateway)] {
-        body.extend(attribute_bytes.to_ne_bytes());
-        body.extend(kind.to_ne_bytes());
-        match address {
-            IpAddr::V4(address) => body.extend(address.octets()),
-            IpAddr::V6(address) => body.extend(address.octets()),
-        }
-    }
-    body
+async fn list_main_table() -> io::Result<Vec<RouteMessage>> {
+    let routes = connect()?.dump().execute();
+    let mut routes: Vec<RouteMessage> = routes.try_collect().await.map_err(to_io_error)?;
+    routes.retain(|route| route.header.table == RouteHeader::RT_TABLE_MAIN);
+    Ok(routes)
 }
 
-fn decode_route(body: &[u8]) -> Option<ListedRoute> {
-    let (header, mut attributes) = body.split_first_chunk::<RTMSG_BYTES>()?;
-    let [family, length, _, _, RT_TABLE_MAIN, protocol, ..] = *header else {
-        return None;
-    };
-    let (mut destination, mut gateway, mut has_gateway) = (None, None, false);
-    while let Some(size) = bytes_at_offset(attributes, 0).map(u16::from_ne_bytes) {
-        let address = match family {
-            AF_INET => bytes_at_offset::<4>(attributes, 4).map(IpAddr::from),
-            AF_INET6 => bytes_at_offset::<16>(attributes, 4).map(IpAddr::from),
-            _ => return None,
-        };
-        match bytes_at_offset(attributes, 2).map(u16::from_ne_bytes)? {
-            RTA_DST => destination = address,
-            RTA_GATEWAY => (gateway, has_gateway) = (address, true),
-            RTA_MULTIPATH | RTA_VIA => has_gateway = true,
-            _ => {}
-        }
-        attributes = attributes.get(usize::from(size).max(4).next_multiple_of(4)..)?;
-    }
-    let destination = Prefix::new(destination?, length).ok()?;
-    Some(if protocol == ROUTE_PROTOCOL_ID {
-        ListedRoute::Own(Route {
-            destination,
-            gateway: gateway?,
-        })
-    } else {
-        ListedRoute::Foreign(ForeignRoute {
-            destination,
-            has_gateway,
-            is_of_interface: protocol == RTPROT_KERNEL,
-        })
-    })
+fn to_message(
+    Route {
+        destination,
+        gateway,
+    }: Route,
+) -> RouteMessage {
+    RouteMessageBuilder::<IpAddr>::new()
+        .destination_prefix(destination.first(), destination.length())
+        .gateway(gateway)
+        .table_id(RouteHeader::RT_TABLE_MAIN.into())
+        .protocol(OWN_PROTOCOL)
+        .kind(RouteType::Unicast)
+        .build()
 }
 
-/// Sends one request on a new socket, and returns the bodies of the answers before the final one.
-fn send_netlink_request(kind: u16, flags: u16, body: &[u8]) -> io::Result<Vec<Vec<u8>>> {
-    // Pass no protocol and do not connect: the default protocol 0 is NETLINK_ROUTE, and an unconnected socket sends to
-    // the kernel.
-    let socket: OwnedFd = net::socket(AddressFamily::NETLINK, SocketType::RAW, None)?;
-    let header_bytes = usize::from(NLMSGHDR_BYTES);
-    let size = u32::try_from(header_bytes + body.len()).map_err(io::Error::other)?;
-    let mut request = Vec::from(size.to_ne_bytes());
-    request.extend(kind.to_ne_bytes());
-    request.extend((flags | NLM_F_REQUEST).to_ne_bytes());
-    request.resize(header_bytes, 0);
-    request.extend(body);
-    net::send(&socket, &request, SendFlags::empty())?;
+fn destination_of(route: &RouteMessage) -> Option<Prefix> {
+    let address = route.attributes.iter().find_map(|it| match it {
+        RouteAttribute::Destination(address) => to_ip_address(address),
+        _ => None,
+    });
+    Prefix::new(address?, route.header.destination_prefix_length).ok()
+}
 
-    let malformed = || io::Error::other("malformed netlink message");
-    // A buffer of 64 KiB is enough, because the kernel sends at most 32 KiB at once.
-    let (mut bodies, mut buffer) = (Vec::new(), vec![0; 64 << 10]);
-    loop {
-        let (received, _) = net::recv(&socket, &mut buffer[..], RecvFlags::empty())?;
-        let mut rest = &buffer[..received];
-        while let Some(size) = bytes_at_offset(rest, 0).map(u32::from_ne_bytes) {
-            let size = usize::try_from(size).map_err(io::Error::other)?;
-            let body = rest.get(header_bytes..size).ok_or_else(malformed)?;
-            if let Some(NLMSG_ERROR | NLMSG_DONE) = bytes_at_offset(rest, 4).map(u16::from_ne_bytes)
-            {
-                return match bytes_at_offset(body, 0).map_or(0, i32::from_ne_bytes) {
-                    0 => Ok(bodies),
-                    errno => Err(io::Error::from_raw_os_error(-errno)),
-                };
-            }
-            bodies.push(body.to_vec());
-            rest = rest.get(size.next_multiple_of(4)..).unwrap_or_default();
-        }
+fn to_ip_address(address: &RouteAddress) -> Option<IpAddr> {
+    match *address {
+        RouteAddress::Inet(address) => Some(address.into()),
+        RouteAddress::Inet6(address) => Some(address.into()),
+        _ => None,
     }
 }
 
-fn bytes_at_offset<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
-    bytes.get(offset..)?.first_chunk().copied()
+fn to_io_error(error: rtnetlink::Error) -> io::Error {
+    match error {
+        rtnetlink::Error::NetlinkError(message) => message.to_io(),
+        error => io::Error::other(error),
+    }
 }

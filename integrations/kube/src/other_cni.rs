@@ -22,11 +22,13 @@ pub(crate) struct OtherCniFlags {
 impl OtherCniFlags {
     /// With `--refuse-other-cni`, fails if this host has a route of another CNI in `cidrs`. The `installed` ranges are
     /// not checked again, so that an upgrade stays possible.
-    pub(crate) fn check(&self, cidrs: &[Prefix], installed: &[Prefix]) -> Result<()> {
+    pub(crate) async fn check(&self, cidrs: &[Prefix], installed: &[Prefix]) -> Result<()> {
         if !self.refuse_other_cni {
             return Ok(());
         }
-        let routes = netlink::list_foreign_routes().context("cannot list the host's routes")?;
+        let routes = netlink::list_foreign_routes()
+            .await
+            .context("cannot list the host's routes")?;
         for cidr in cidrs {
             if let Some(route) = routes
                 .iter()

@@ -93,7 +93,10 @@ pub(crate) async fn run_secrets_hook(arguments: &SecretsArguments) -> Result<()>
         // this hook has run, so its ranges are not really installed.
         let members = kubernetes.get("ipamd-members").await?.filter(|_| has_token);
         let installed = members.as_ref().map_or_default(installed_ranges);
-        arguments.other_cni.check(&arguments.pod_cidr, &installed)?;
+        arguments
+            .other_cni
+            .check(&arguments.pod_cidr, &installed)
+            .await?;
     }
     let mut names = arguments.certificate_names.clone();
     if arguments.service {

@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use api::proxy::hide_credentials;
+use bytesize::ByteSize;
 use clap::builder::{BoolishValueParser, StringValueParser, TypedValueParser};
 use clap::error::ErrorKind;
 
 use super::{ConfigError, HeadlessService, Members};
 use crate::http::{InvalidIssuer, Issuer};
 use crate::logging::LogFormat;
-use crate::memory::ByteSize;
 use crate::text_file;
 
 /// The settings that the operator gave; `None` for those left unset.

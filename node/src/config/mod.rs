@@ -19,6 +19,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use allocator::name::{NAME_ALLOWED, Name};
+use bytesize::ByteSize;
 
 pub use error::ConfigError;
 pub(crate) use flags::IssuerParser;
@@ -32,7 +33,7 @@ use self::node_identity::{NodeIdentity, host_name};
 use crate::http::{Issuer, Limits};
 use crate::kube::{Aggregated, FrontProxy};
 use crate::logging::LogFormat;
-use crate::memory::{self, ByteSize};
+use crate::memory;
 use crate::tls::Files;
 
 /// The default log filter, which silences noisy dependencies. openraft logs an unreachable member about forty times a

@@ -5,10 +5,8 @@
 
 mod cgroup;
 mod limit;
-mod size;
 
 pub use limit::{Limit, LimitSource, resident_bytes};
-pub use size::{ByteSize, InvalidSize};
 
 const MIB: u64 = 1 << 20;
 

@@ -10,7 +10,6 @@ pub(crate) mod allocations;
 pub(crate) mod backup;
 mod cardinality;
 pub(crate) mod exhaustion;
-mod exposition;
 pub(crate) mod history;
 pub(crate) mod http;
 pub(crate) mod issuers;
@@ -27,9 +26,9 @@ use std::time::Duration;
 
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
-pub(crate) use scrape::render_all_metrics;
 #[cfg(test)]
-pub(crate) use scrape::scrape_metric_headers;
+pub(crate) use scrape::describe_scrape_metrics;
+pub(crate) use scrape::render_all_metrics;
 
 /// The upper bounds of the buckets for durations, in seconds. They are finer for short durations, and the three up to 1
 /// ms are for work that needs no network.

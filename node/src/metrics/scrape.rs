@@ -4,14 +4,19 @@ use allocator::count::Count;
 use allocator::name::Name;
 use allocator::prefix::Family;
 use allocator::state::PoolLoad;
-use metrics_exporter_prometheus::PrometheusHandle;
+use metrics::{counter, describe_counter, describe_gauge, gauge};
+use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use raft_store::AppliedState;
 
 use super::allocations::family_label;
 use super::cardinality::{OTHER_POOLS_LABEL, POOLS_WITH_OWN_SERIES_MAX};
-use super::exposition::PrometheusTextWriter;
 use super::pools::{count_to_gauge_value, for_each_pool};
 use crate::logging::DroppedLines;
+
+const DROPPED_LINES_METRIC: &str = "ipam_log_lines_dropped_total";
+const WATCHES_METRIC: &str = "ipam_watches";
+const WATCH_LAG_METRIC: &str = "ipam_watch_lag_revisions";
+const POD_CONFLICTS_METRIC: &str = "ipam_pod_address_conflicts";
 
 /// The gauges of one pool, or the combined gauges of all pools that have no series of their own.
 #[derive(Debug)]
@@ -87,71 +92,44 @@ const POOL_GAUGE_DEFINITIONS: &[PoolGaugeDefinition] = &[
 pub(crate) fn render_all_metrics(
     recorded: &PrometheusHandle,
     applied: &AppliedState,
-    watches: (usize, u64),
+    (watches, watch_lag): (usize, u64),
     dropped: Option<&DroppedLines>,
 ) -> String {
-    let mut out = PrometheusTextWriter::appending_to(recorded.render());
-    let dropped = dropped.map(DroppedLines::count);
     let pools = read_pool_gauges(applied);
     let conflicts = applied.read(allocator::State::host_conflict_count);
-    write_scrape_metrics(&mut out, &pools, watches, dropped, conflicts);
-    out.into_text()
-}
-
-/// The `HELP` and `TYPE` lines of the metrics that are computed at scrape time.
-#[cfg(test)]
-pub(crate) fn scrape_metric_headers() -> String {
-    let mut out = PrometheusTextWriter::default();
-    write_scrape_metrics(&mut out, &[], (0, 0), Some(0), 0);
-    out.into_text()
-}
-
-/// Writes the metrics that are computed at scrape time.
-fn write_scrape_metrics(
-    out: &mut PrometheusTextWriter,
-    pools: &[PoolGauges],
-    (watches, watch_lag): (usize, u64),
-    dropped: Option<usize>,
-    conflicts: u64,
-) {
-    if let Some(dropped) = dropped {
-        out.begin_metric(
-            "ipam_log_lines_dropped_total",
-            "counter",
-            "Log lines that this node dropped because the program that reads its stderr was too slow.",
-        );
-        #[expect(clippy::cast_precision_loss, reason = "samples are floats")]
-        out.write_sample("ipam_log_lines_dropped_total", &[], dropped as f64);
-    }
-    #[expect(clippy::cast_precision_loss, reason = "samples are floats")]
-    for (name, help, value) in [
-        ("ipam_watches", "Open watches on this node.", watches as f64),
-        (
-            "ipam_watch_lag_revisions",
-            "Number of revisions by which the slowest watch client of this node is behind the node's current revision.",
-            watch_lag as f64,
-        ),
-        (
-            "ipam_pod_address_conflicts",
-            "Addresses that running pods use but that ipamd cannot allocate to them, for example because another claim has the address. The pods' hosts report these conflicts.",
-            conflicts as f64,
-        ),
-    ] {
-        out.begin_metric(name, "gauge", help);
-        out.write_sample(name, &[], value);
-    }
-    for (name, help, value) in POOL_GAUGE_DEFINITIONS {
-        out.begin_metric(name, "gauge", help);
-        for pool in pools {
-            if let Some(value) = value(pool) {
-                let labels = [
-                    ("tenant", pool.tenant.as_str()),
-                    ("pool", pool.pool.as_str()),
-                    ("family", family_label(pool.family)),
-                ];
-                out.write_sample(name, &labels, value);
-            }
+    // Each scrape has its own recorder, so a deleted pool leaves no series behind, and no claim waits for its locks.
+    let computed = PrometheusBuilder::new().build_recorder();
+    metrics::with_local_recorder(&computed, || {
+        describe_scrape_metrics();
+        if let Some(dropped) = dropped {
+            counter!(DROPPED_LINES_METRIC).absolute(dropped.count() as u64);
         }
+        let set = |name, value: u64| gauge!(name).set(count_to_gauge_value(value.into()));
+        set(WATCHES_METRIC, watches as u64);
+        set(WATCH_LAG_METRIC, watch_lag);
+        set(POD_CONFLICTS_METRIC, conflicts);
+        pools.iter().for_each(PoolGauges::record);
+    });
+    recorded.render() + &computed.handle().render()
+}
+
+/// Describes the metrics that are computed at scrape time.
+pub(crate) fn describe_scrape_metrics() {
+    describe_counter!(
+        DROPPED_LINES_METRIC,
+        "Log lines that this node dropped because the program that reads its stderr was too slow."
+    );
+    describe_gauge!(WATCHES_METRIC, "Open watches on this node.");
+    describe_gauge!(
+        WATCH_LAG_METRIC,
+        "Number of revisions by which the slowest watch client of this node is behind the node's current revision."
+    );
+    describe_gauge!(
+        POD_CONFLICTS_METRIC,
+        "Addresses that running pods use but that ipamd cannot allocate to them, for example because another claim has the address. The pods' hosts report these conflicts."
+    );
+    for (name, help, _) in POOL_GAUGE_DEFINITIONS {
+        describe_gauge!(*name, *help);
     }
 }
 
@@ -207,6 +185,19 @@ impl PoolGaugeCollector {
 }
 
 impl PoolGauges {
+    fn record(&self) {
+        let labels = [
+            ("tenant", self.tenant.to_string()),
+            ("pool", self.pool.to_string()),
+            ("family", family_label(self.family).to_owned()),
+        ];
+        for (name, _, value) in POOL_GAUGE_DEFINITIONS {
+            if let Some(value) = value(self) {
+                gauge!(*name, &labels).set(value);
+            }
+        }
+    }
+
     fn from_pool(pool: &PoolLoad) -> Self {
         Self {
             tenant: pool.tenant.clone(),

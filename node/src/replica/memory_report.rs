@@ -3,10 +3,11 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use allocator::memory::{MemoryBudget, MemoryUse};
+use bytesize::ByteSize;
 use parking_lot::Mutex;
 use tokio::sync::Mutex as AsyncMutex;
 
-use crate::memory::{ByteSize, Limit, Shares};
+use crate::memory::{Limit, Shares};
 use crate::metrics;
 
 /// The percentage of a memory limit from which the node warns.

@@ -28,7 +28,7 @@ async fn console_files_are_served_with_a_strict_csp_and_an_etag() {
     for file in list_files_recursively(&root.join("ui")) {
         let path = format!("/{}", file.strip_prefix(root).unwrap().display());
         let answer = node.get(&path).await;
-        assert_eq!(answer.status, 200, "add {path} to src/http/console.rs");
+        assert_eq!(answer.status, 200, "{path}");
         assert!(answer.bytes == std::fs::read(&file).unwrap(), "{path}");
         let policy = answer.header("content-security-policy").unwrap();
         assert!(policy.starts_with("default-src 'none'") && !policy.contains("unsafe"));

@@ -1,6 +1,5 @@
 //! The first stage of an import: opens a file, passes it to the reader of its kind, and scans its raw content.
 
-use std::borrow::Cow;
 use std::cell::RefCell;
 use std::fs::File;
 use std::io::{self, Cursor, Read};
@@ -9,9 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use ctl_core::failure::CliError;
-use ctl_core::input::text::{self, DecodingReader, ENCODING_GUESSED, unreadable};
+use ctl_core::input::text::{self, DecodingReader, guess_encoding, note_on_guess, unreadable};
 use ctl_servers::source::{from_bytes, read_all, read_file, readable, to_bytes};
-use encoding_rs::Encoding;
 
 use super::free_text;
 use super::input::workbook::{self, Workbook};
@@ -31,6 +29,8 @@ use crate::scanner::ScannedAddresses;
 /// The advice for a file with addresses that cannot be imported as a table.
 pub(crate) const FROM_TEXT_HINT: &str =
     "hint: if it is not a table, --from text reads its addresses";
+
+const ENCODING_ADVICE: &str = "save it as UTF-8, or name its encoding with --encoding";
 
 /// The result of reading one file: its cells, the addresses that the scanner found in it, and the facts of a DNS or
 /// DHCP server's file.
@@ -79,14 +79,17 @@ pub(crate) fn read_import_file(
     {
         consumed = read_all(&mut source).map_err(wrong)?;
         let mut grids = Vec::new();
-        let text = in_stated_encoding(&consumed, options);
+        let (text, note) = recode_server_file(&consumed, options);
         match (
             kind.read(path, &text, &options.origins, &mut grids),
             options.text,
         ) {
             // `--from text` creates no pools, so discard facts with subnets, and read the file as free text below.
             (Ok(facts), FreeTextMode::Always) if !facts.subnets.is_empty() => {}
-            (Ok(facts), _) => {
+            (Ok(mut facts), _) => {
+                facts
+                    .remarks
+                    .extend(note.map(|note| format!("{name}: {note}")));
                 return Ok(ScannedTables {
                     cells: grids.into(),
                     servers: complete_server_facts(facts, kind, &name, options),
@@ -104,15 +107,14 @@ pub(crate) fn read_import_file(
         }
     }
     let source = Cursor::new(to_bytes(&consumed)).chain(source);
-    let text = DecodingReader::with(source, options.encoding).map_err(wrong)?;
-    let guessed = text.guessed();
+    let mut text = DecodingReader::new(source, options.encoding, ENCODING_ADVICE);
     let tables = if is_text {
-        read_free_text(path, text, &mut each)?
+        read_free_text(path, &mut text, &mut each)?
     } else {
-        read_tables_and_scan_addresses(path, text, options, &mut each)?
+        read_tables_and_scan_addresses(path, &mut text, options, &mut each)?
     };
-    if guessed.load(Ordering::Relaxed) {
-        each(0, ParsedRow::Remark(ENCODING_GUESSED.to_owned()));
+    if let Some(note) = text.guess_note() {
+        each(0, ParsedRow::Remark(note));
     }
     if !options.sheets.is_empty() {
         let remark = "it is not a workbook, so --sheet does not apply to it";
@@ -147,17 +149,20 @@ pub(crate) fn take_dnsmasq_files(
     if !is_detected || !has_typical_file || paths.len() < 2 {
         return Ok(ServerFacts::default());
     }
-    let mut texts = Vec::new();
+    let (mut texts, mut notes) = (Vec::new(), Vec::new());
     for path in &paths {
         let text = read_file(path).map_err(CliError::File)?;
-        texts.push(in_stated_encoding(&text, options).into_owned());
+        let (text, note) = recode_server_file(&text, options);
+        texts.push(text);
+        notes.extend(note.map(|note| format!("{}: {note}", path.display())));
     }
     let contents = paths
         .iter()
         .zip(&texts)
         .map(|(path, text)| (path.as_path(), text.as_str()));
     match servers::read_dnsmasq_files(&contents.collect::<Vec<_>>()) {
-        Ok(facts) => {
+        Ok(mut facts) => {
+            facts.remarks.extend(notes);
             files.retain(|it| !paths.contains(it));
             let name = text::named(&paths[0]);
             Ok(complete_server_facts(
@@ -173,11 +178,13 @@ pub(crate) fn take_dnsmasq_files(
     }
 }
 
-/// Converts a server's file from the encoding that `--encoding` names to UTF-8. Both the input and the result are byte
-/// text, with one `char` per byte.
-fn in_stated_encoding<'a>(text: &'a str, options: &ReadOptions) -> Cow<'a, str> {
-    let decode = |it: &'static Encoding| from_bytes(it.decode(&to_bytes(text)).0.as_bytes()).into();
-    options.encoding.map_or(text.into(), decode)
+/// Converts a server's file to UTF-8. Both the input and the result are byte text, with one `char` per byte. Also returns
+/// the note about a guessed encoding.
+fn recode_server_file(text: &str, options: &ReadOptions) -> (String, Option<String>) {
+    let bytes = to_bytes(text);
+    let encoding = options.encoding.unwrap_or_else(|| guess_encoding(&bytes));
+    let note = note_on_guess(encoding, ENCODING_ADVICE).filter(|_| options.encoding.is_none());
+    (from_bytes(encoding.decode(&bytes).0.as_bytes()), note)
 }
 
 /// Adds the sightings that `compare` needs, and the remarks about the file `name` as a whole.

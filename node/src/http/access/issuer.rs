@@ -6,7 +6,7 @@ use std::str::FromStr;
 use api::proxy::{InvalidProxy, Proxy};
 use serde::Deserialize;
 
-use crate::fetch::{FetchError, HttpFetcher, UrlOrigin};
+use crate::fetch::{FetchError, HttpFetcher, is_https_or_loopback};
 
 /// The standard JWT claim for the subject. Its value is unique within an issuer.
 pub(super) const SUBJECT_CLAIM: &str = "sub";
@@ -177,11 +177,6 @@ impl FromStr for Issuer {
         }
         Ok(issuer)
     }
-}
-
-/// Whether a URL is safe from tampering in transit: it uses https, or is on this host.
-pub(super) fn is_https_or_loopback(address: &str) -> bool {
-    UrlOrigin::from_url(address).is_some_and(|origin| origin.is_https_or_loopback())
 }
 
 impl TryFrom<String> for Issuer {

@@ -12,8 +12,8 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
-use super::issuer::{Issuer, JwksSource, is_https_or_loopback};
-use crate::fetch::{FetchError, HttpFetcher, UrlOrigin};
+use super::issuer::{Issuer, JwksSource};
+use crate::fetch::{FetchError, HttpFetcher, is_https_or_loopback, origin_of};
 use crate::text_file;
 
 /// Every Kubernetes API server serves its keys at this path, under each of its names.
@@ -109,8 +109,8 @@ async fn discover_jwks(fetcher: &HttpFetcher, issuer: &Issuer) -> Result<Vec<u8>
     // to the issuer's origin. So try the same path at the issuer's origin first.
     if issuer.token.is_some()
         && found.jwks_uri.ends_with(KUBERNETES_JWKS_PATH)
-        && let Some(own) = UrlOrigin::from_url(name)
-        && UrlOrigin::from_url(&found.jwks_uri).as_ref() != Some(&own)
+        && let Some(own) = origin_of(name)
+        && origin_of(&found.jwks_uri).as_ref() != Some(&own)
         && let Ok(keys) = fetch_url(fetcher, &format!("{own}{KUBERNETES_JWKS_PATH}"), name).await
     {
         return Ok(keys);
@@ -124,9 +124,7 @@ async fn fetch_url(
     url: &str,
     trusted: &str,
 ) -> Result<Vec<u8>, JwksLoadError> {
-    let answer = fetcher
-        .get(url, UrlOrigin::from_url(trusted).as_ref())
-        .await;
+    let answer = fetcher.get(url, trusted).await;
     answer.map_err(|error| match error {
         FetchError::Status {
             status: StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN,

@@ -18,10 +18,10 @@ use serde_json::Value;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;
 
-use super::issuer::{ClientAuthMethod, Issuer, is_https_or_loopback};
+use super::issuer::{ClientAuthMethod, Issuer};
 use super::key_source::{JwksLoadError, fetch_oidc_discovery};
 use crate::error_chain::format_error_chain;
-use crate::fetch::{FetchError, HttpFetcher, read_secret_file};
+use crate::fetch::{FetchError, HttpFetcher, is_https_or_loopback, read_secret_file};
 
 const OIDC_DISCOVERY_INTERVAL: Duration = Duration::from_mins(5);
 const OIDC_DISCOVERY_RETRY_INTERVAL: Duration = Duration::from_secs(5);

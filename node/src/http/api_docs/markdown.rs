@@ -1,82 +1,61 @@
-//! Renders the Markdown of the `OpenAPI` document's descriptions and guide: headings, paragraphs, lists and code blocks, with
-//! code, emphasis and links within the page. A Markdown library would be a dependency of every user of `ipam-client`.
+//! Renders the Markdown of the `OpenAPI` document's descriptions and guide.
 
-use super::document::join;
+use pulldown_cmark::{Event, HeadingLevel, Parser, Tag, TagEnd, TextMergeStream, html};
 
-/// Renders blocks that are separated by blank lines.
+/// Renders Markdown. Sections get anchors, and the first line of an HTTP message is emphasized.
 pub(super) fn render_markdown(markdown: &str) -> String {
-    join(markdown.split("```").enumerate().map(|(index, part)| {
-        if index % 2 == 0 {
-            return join(part.split("\n\n").map(str::trim).map(render_block));
+    let mut events = parse(markdown).peekable();
+    render(std::iter::from_fn(|| {
+        let mut event = events.next()?;
+        match (&mut event, events.peek()) {
+            (Event::Start(Tag::Heading { level, id, .. }), Some(Event::Text(title)))
+                if *level == HeadingLevel::H2 =>
+            {
+                *id = Some(anchor(title).into());
+            }
+            (Event::Start(Tag::CodeBlock(_)), Some(Event::Text(code))) => {
+                event = Event::Html(render_http_message(code).into());
+                events.find(|event| *event == Event::End(TagEnd::CodeBlock));
+            }
+            _ => {}
         }
-        let (_language, code) = part.split_once('\n').unwrap_or_default();
-        let class = if code.starts_with("HTTP/") {
-            "response"
-        } else {
-            "request"
-        };
-        let (first_line, rest) = code.trim_end().split_once('\n').unwrap_or((code, ""));
-        format!(
-            "<pre class=\"{class}\"><b>{}</b>\n{}</pre>\n",
-            escape_html(first_line),
-            escape_html(rest)
-        )
+        Some(event)
     }))
 }
 
-fn render_block(block: &str) -> String {
-    if block.is_empty() {
-        String::new()
-    } else if let Some(title) = block.strip_prefix("## ") {
-        format!("<h2 id=\"{}\">{}</h2>\n", anchor(title), escape_html(title))
-    } else if let Some(title) = block.strip_prefix("### ") {
-        format!("<h3>{}</h3>\n", escape_html(title))
-    } else if let Some(list) = block.strip_prefix("- ") {
-        let items = join(
-            list.split("\n- ")
-                .map(|item| format!("<li>{}</li>\n", render_inline(item))),
-        );
-        format!("<ul>\n{items}</ul>\n")
-    } else {
-        format!("<p>{}</p>\n", render_inline(block))
-    }
-}
-
-/// Renders the text of one paragraph. Emphasis may contain code.
+/// Renders Markdown without paragraphs, for a table cell or a part of a sentence.
 pub(super) fn render_inline(markdown: &str) -> String {
-    let (mut html, mut rest) = (String::new(), markdown);
-    while let Some(start) = rest.find(['`', '*', '[']) {
-        html.push_str(&escape_html(&rest[..start]));
-        let (span, after) = render_span(&rest[start..])
-            .unwrap_or_else(|| (rest[start..=start].to_owned(), &rest[start + 1..]));
-        html.push_str(&span);
-        rest = after;
-    }
-    html + &escape_html(rest)
+    let events = parse(markdown).filter_map(|event| match event {
+        Event::Start(Tag::Paragraph) => None,
+        Event::End(TagEnd::Paragraph) => Some(Event::SoftBreak),
+        event => Some(event),
+    });
+    render(events).trim_end().to_owned()
 }
 
-/// Renders the code span, emphasis or link at the start of `markdown`, and returns its HTML and the remaining text.
-/// Returns `None` if the closing delimiter is missing.
-fn render_span(markdown: &str) -> Option<(String, &str)> {
-    let enclosed = |mark: &str| markdown.strip_prefix(mark)?.split_once(mark);
-    if let Some((code, rest)) = enclosed("`") {
-        Some((format!("<code>{}</code>", escape_html(code)), rest))
-    } else if let Some((words, rest)) = enclosed("**") {
-        Some((format!("<strong>{}</strong>", render_inline(words)), rest))
-    } else if let Some((words, rest)) = enclosed("*") {
-        Some((format!("<em>{}</em>", render_inline(words)), rest))
+/// Parses Markdown, in which a word in angle brackets is a placeholder and not HTML.
+fn parse(markdown: &str) -> impl Iterator<Item = Event<'_>> {
+    TextMergeStream::new(Parser::new(markdown).map(|event| match event {
+        Event::Html(text) | Event::InlineHtml(text) => Event::Text(text),
+        event => event,
+    }))
+}
+
+fn render<'a>(events: impl Iterator<Item = Event<'a>>) -> String {
+    let mut page = String::new();
+    html::push_html(&mut page, events);
+    page
+}
+
+fn render_http_message(message: &str) -> String {
+    let class = if message.starts_with("HTTP/") {
+        "response"
     } else {
-        let (words, rest) = markdown.strip_prefix('[')?.split_once(']')?;
-        let (target, rest) = rest.strip_prefix("(#")?.split_once(')')?;
-        Some((
-            format!(
-                "<a href=\"#{}\">{}</a>",
-                escape_html(target),
-                render_inline(words)
-            ),
-            rest,
-        ))
-    }
+        "request"
+    };
+    let (first_line, rest) = message.split_once('\n').unwrap_or((message, ""));
+    let (first_line, rest) = (escape_html(first_line), escape_html(rest.trim_end()));
+    format!("<pre class=\"{class}\"><b>{first_line}</b>\n{rest}</pre>\n")
 }
 
 /// Returns the HTML `id` of the heading with this title.
@@ -86,9 +65,7 @@ pub(super) fn anchor(title: &str) -> String {
 
 /// Escapes text for use as the content of an HTML element.
 pub(super) fn escape_html(text: &str) -> String {
-    text.replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;")
+    render([Event::Text(text.into())].into_iter())
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use ctl_core::input::text::DecodingReader;
+use ctl_core::input::text::{DecodingReader, SAVE_AS_UTF_8};
 
 /// The file name suffixes of a Kea lease log, from the oldest file to the newest.
 const LEASE_FILE_SUFFIXES: [&str; 4] = [".2", ".1", ".completed", ""];
@@ -42,7 +42,7 @@ fn is_kea_lease_file(path: &Path) -> bool {
         return false;
     }
     let mut head = Vec::new();
-    let text = File::open(path).and_then(DecodingReader::new);
+    let text = File::open(path).map(|file| DecodingReader::new(file, None, SAVE_AS_UTF_8));
     let read = text.and_then(|text| text.take(256).read_to_end(&mut head));
     read.is_ok() && String::from_utf8_lossy(&head).contains("valid_lifetime")
 }

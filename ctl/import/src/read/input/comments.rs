@@ -1,4 +1,7 @@
 //! Replaces the comments in JSON with spaces. Kea's configuration files allow `//`, `#` and `/* */`.
+//!
+//! The crates `json_comments` and `json-strip-comments` would break the line numbers in the import's messages: they drop
+//! the line breaks of a block comment, and report a file that ends within a string without its position.
 
 use std::io::{self, Read};
 

@@ -1,11 +1,10 @@
 //! A CSV reader that detects the delimiter and tracks line numbers.
-//!
-//! The rows are split here, because error messages need the line of a row and the place of an unclosed quote. CSV libraries give
-//! neither after CRLF and blank lines.
 
 use std::io::{self, BufRead, BufReader, Chain, Cursor, Read};
 
-use crate::grid::{HEADING_SEARCH_ROWS, InputRow, invalid_file_error, invalid_line_error};
+use csv_core::{ReadFieldResult, ReaderBuilder};
+
+use crate::grid::{HEADING_SEARCH_ROWS, InputRow, invalid_line_error};
 
 /// The supported delimiters.
 const DELIMITERS: [u8; 4] = *b",;\t|";
@@ -15,117 +14,107 @@ const DELIMITER_SAMPLE_BYTES: usize = 1 << 16;
 /// The maximum length of a row. Without a limit, an unclosed quote would read the rest of the file into one row.
 const ROW_BYTES_MAX: usize = 1 << 20;
 
-/// Splits text into rows.
+/// Splits text into rows. It reads cell by cell, because whole records would not show which cells were quoted.
 #[derive(Debug)]
 struct CsvRowParser<R> {
     source: R,
+    parser: csv_core::Reader,
     delimiter: u8,
+    /// The text of the current row as it is in the file, with the blank lines after it.
+    raw: Vec<u8>,
+    /// The line on which `raw` begins.
     line: u64,
-    is_after_cr: bool,
-}
-
-/// The parser's state within a cell.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum CsvCellState {
-    /// In an unquoted cell, or at the start of a cell.
-    Plain,
-    Quoted,
-    /// After a quote that either closes the cell or starts an escaped quote.
-    Closing,
 }
 
 impl<R: BufRead> CsvRowParser<R> {
     fn new(source: R, delimiter: u8) -> Self {
         Self {
             source,
+            parser: ReaderBuilder::new().delimiter(delimiter).build(),
             delimiter,
+            raw: Vec::new(),
             line: 1,
-            is_after_cr: false,
         }
     }
 
-    fn next_byte(&mut self) -> io::Result<Option<u8>> {
-        loop {
-            let Some(byte) = self.source.fill_buf()?.first().copied() else {
-                return Ok(None);
-            };
-            self.source.consume(1);
-            // Skip the LF of a CRLF pair, because the CR has already ended the line.
-            if !(std::mem::take(&mut self.is_after_cr) && byte == b'\n') {
-                return Ok(Some(byte));
-            }
-        }
-    }
-
-    /// Parses the next row, even if it is blank. Returns `None` at the end of the input.
+    /// Parses the next row. Returns `None` at the end of the input.
     fn next(&mut self) -> io::Result<Option<InputRow>> {
+        if self.skip(b" \t\r\n")?.is_none() {
+            return Ok(None);
+        }
+        self.line = self.line_at(self.raw.len());
+        self.raw.clear();
         let (line, mut cells) = (self.line, Vec::new());
-        let (mut cell, mut at, mut was_quoted) = (Vec::new(), CsvCellState::Plain, false);
-        let (mut opened, mut bytes) = (line, 0);
         loop {
-            let byte = self.next_byte()?;
-            bytes += 1;
-            if bytes > ROW_BYTES_MAX {
-                return Err(invalid_line_error(
-                    line,
-                    "has more than a megabyte; is a quote never closed?",
-                ));
-            }
-            match (at, byte) {
-                (CsvCellState::Quoted, None) => {
-                    return Err(invalid_line_error(
-                        opened,
-                        "opens a quote that is never closed",
-                    ));
-                }
-                (_, None) if cells.is_empty() && cell.is_empty() && !was_quoted => return Ok(None),
-                (CsvCellState::Quoted, Some(b'"')) => at = CsvCellState::Closing,
-                (CsvCellState::Quoted, Some(byte)) => {
-                    self.line += u64::from(byte == b'\n');
-                    cell.push(byte);
-                }
-                (CsvCellState::Closing, Some(b'"')) => {
-                    cell.push(b'"');
-                    at = CsvCellState::Quoted;
-                }
-                (CsvCellState::Plain, Some(b'"'))
-                    if cell.iter().all(u8::is_ascii_whitespace) && !was_quoted =>
-                {
-                    cell.clear();
-                    (at, was_quoted, opened) = (CsvCellState::Quoted, true, self.line);
-                }
-                (CsvCellState::Plain | CsvCellState::Closing, Some(byte))
-                    if byte == self.delimiter =>
-                {
-                    cells.push(cell_bytes_to_string(std::mem::take(&mut cell), was_quoted)?);
-                    (at, was_quoted) = (CsvCellState::Plain, false);
-                }
-                (CsvCellState::Plain | CsvCellState::Closing, None | Some(b'\n' | b'\r')) => {
-                    cells.push(cell_bytes_to_string(cell, was_quoted)?);
-                    self.is_after_cr = byte == Some(b'\r');
-                    self.line += u64::from(byte.is_some());
-                    return Ok(Some(InputRow { line, cells }));
-                }
-                (CsvCellState::Closing, Some(b' ' | b'\t')) => {}
-                (CsvCellState::Closing, Some(_)) => {
-                    return Err(invalid_line_error(
-                        opened,
-                        "has text after a closing quote; write a quote inside a cell as two quotes",
-                    ));
-                }
-                (CsvCellState::Plain, Some(byte)) => cell.push(byte),
+            let (cell, is_last) = self.next_cell()?;
+            cells.push(cell);
+            if is_last {
+                return Ok(Some(InputRow { line, cells }));
             }
         }
     }
-}
 
-fn cell_bytes_to_string(cell: Vec<u8>, was_quoted: bool) -> io::Result<String> {
-    let text = String::from_utf8(cell).map_err(|_| invalid_file_error("it is not a text file"))?;
-    Ok(if was_quoted {
-        text
-    } else {
-        text.trim().to_owned()
-    })
+    /// Parses a cell, and tells whether it ends the row. Spaces around a cell count only inside its quotes.
+    fn next_cell(&mut self) -> io::Result<(String, bool)> {
+        let is_quoted = self.skip(b" \t")? == Some(b'"');
+        let (start, mut cell, mut buffer) = (self.raw.len(), Vec::new(), [0; 256]);
+        let (is_last, is_at_end) = loop {
+            let input = self.source.fill_buf()?;
+            let (result, read, written) = self.parser.read_field(input, &mut buffer);
+            cell.extend(&buffer[..written]);
+            self.consume(read)?;
+            match result {
+                ReadFieldResult::Field { record_end } => break (record_end, read == 0),
+                ReadFieldResult::End => break (true, true),
+                ReadFieldResult::InputEmpty | ReadFieldResult::OutputFull => {}
+            }
+        };
+        let cell = String::from_utf8_lossy(&cell);
+        if !is_quoted {
+            return Ok((cell.trim().to_owned(), is_last));
+        }
+        // The parser accepts any use of quotes, so compare the cell with its text in the file.
+        let text = &self.raw[start..self.raw.len() - usize::from(!is_at_end)];
+        let spaces_after = text.len() - text.trim_ascii_end().len();
+        let cell = &cell[..cell.len() - spaces_after];
+        if text.trim_ascii_end() == format!("\"{}\"", cell.replace('"', "\"\"")).as_bytes() {
+            return Ok((cell.to_owned(), is_last));
+        }
+        let reason = if is_at_end && text.split(|byte| *byte == b'"').count() % 2 == 0 {
+            "opens a quote that is never closed"
+        } else {
+            "has text after a closing quote; write a quote inside a cell as two quotes"
+        };
+        Err(invalid_line_error(self.line_at(start), reason))
+    }
+
+    /// Skips the `bytes` other than the delimiter, and returns the next byte.
+    fn skip(&mut self, bytes: &[u8]) -> io::Result<Option<u8>> {
+        loop {
+            match self.source.fill_buf()?.first().copied() {
+                Some(byte) if byte != self.delimiter && bytes.contains(&byte) => self.consume(1)?,
+                next => return Ok(next),
+            }
+        }
+    }
+
+    fn consume(&mut self, count: usize) -> io::Result<()> {
+        self.raw.extend(&self.source.fill_buf()?[..count]);
+        self.source.consume(count);
+        if self.raw.len() > ROW_BYTES_MAX {
+            let reason = "has more than a megabyte; is a quote never closed?";
+            return Err(invalid_line_error(self.line, reason));
+        }
+        Ok(())
+    }
+
+    /// The line of the byte at `offset` in `raw`. A line ends with LF, CR or both.
+    fn line_at(&self, offset: usize) -> u64 {
+        let before = &self.raw[..offset];
+        let breaks = before.iter().filter(|byte| b"\r\n".contains(byte)).count();
+        let pairs = before.array_windows().filter(|it| *it == b"\r\n").count();
+        self.line + (breaks - pairs) as u64
+    }
 }
 
 /// An iterator over the non-blank rows of a CSV text.
@@ -260,6 +249,24 @@ mod tests {
                 "9 last|10.0.0.3|"
             ]
         );
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn quoted_cells_keep_their_text_and_rows_their_lines(
+            rows in proptest::collection::vec(("[a ,;\"\né]{0,300}", " {0,2}", "(\n|\r\n){1,3}"), 1..9),
+        ) {
+            let (mut text, mut expected) = (String::new(), Vec::new());
+            for (cell, spaces, end) in rows {
+                expected.push(format!("{} x|{cell}|", text.matches('\n').count() + 1));
+                let cell = cell.replace('"', "\"\"");
+                text = format!("{text}{spaces}x,{spaces}\"{cell}\"{spaces},{spaces}{end}");
+            }
+            let mut parser = CsvRowParser::new(BufReader::with_capacity(3, text.as_bytes()), b',');
+            let rows = std::iter::from_fn(|| parser.next().unwrap());
+            let rows: Vec<_> = rows.map(|row| format!("{} {}", row.line, row.cells.join("|"))).collect();
+            proptest::prop_assert_eq!(rows, expected);
+        }
     }
 
     #[test]

@@ -143,7 +143,7 @@ jobs:
         run: |
           [[ -n $CARGO_REGISTRY_TOKEN ]] || { echo "::warning::The crates are not uploaded: CARGO_REGISTRY_TOKEN is not set"; exit; }
           sed -i "/^\[package\]/a repository = \"$REPOSITORY_URL\"" {types,allocator,api,client}/Cargo.toml
-          for crate in ipam-types ipam-allocator ipam-api ipam-client; do
+          for crate in ipam-types ipam-api ipam-client; do
             # An earlier run may have uploaded it. Without --registry, Cargo would find the workspace's own crate.
             cargo info --quiet --registry crates-io "$crate@${GITHUB_REF_NAME#v}" ||
               cargo publish --locked --allow-dirty --no-verify --package "$crate"

@@ -43,14 +43,14 @@ pub struct Clock {
     /// By how much tests have moved `now_ms`.
     advanced_ms: u64,
     /// How far `wall_ms` is ahead of the last entry's timestamp. 0 if the difference is only jitter, or is unknown.
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     ahead_ms: u64,
     /// The clock's reading just before the earliest recent forward jump of wall time. `None` if there was no recent
     /// jump.
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     before_jump: Option<Instant>,
     /// The log clock time just before the entries' wall time last ran ahead of the log clock, as it does in an outage.
-    #[serde(with = "crate::versioned::v9")]
+    #[serde(with = "ipam_types::versioned::v9")]
     last_gap_ms: u64,
 }
 

@@ -2,18 +2,18 @@
 //!
 //! A record's hash is unseeded XXH3-128 over (table, index, record) in the encoding that [`CanonicalSerializer`] writes:
 //! full-width little-endian numbers, 64-bit lengths and 32-bit variant tags. It is independent of the platform, the
-//! memory layout and the storage codec. A field added after the first version (see [`crate::versioned`]) is hashed only
+//! memory layout and the storage codec. A field added after the first version (see [`ipam_types::versioned`]) is hashed only
 //! if it is set: after the record, together with its position. The hashes are added modulo 2^128, so a write updates
 //! the digest at the cost of one record, and the order of writes does not matter.
 
 use alloc::vec::Vec;
 use core::fmt;
 
+use ipam_types::versioned::VersionMarker;
 use serde::ser::{self, Serialize};
 use twox_hash::XxHash3_128;
 
 use crate::types::len_to_u64;
-use crate::versioned::VersionMarker;
 
 /// Hashes records, reusing its buffers.
 #[derive(Debug, Clone, Default)]

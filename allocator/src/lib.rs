@@ -28,19 +28,4 @@ pub mod snapshot;
 pub mod state;
 mod types;
 
-pub use ipam_types::{
-    access, answer, cascade, cells, class, command, count, edit, filter, history, lifecycle,
-    listing, manager_keys, name, network_config, owners, plan, prefix, reconcile, recovery,
-    settings, slice, versioned, view, vlan, watch,
-};
 pub use state::{State, search};
-
-// Aliases for the module names of release 0.2.0, which programs that depend on `ipam-client` may still use.
-#[doc(hidden)]
-pub use lifecycle as life;
-#[doc(hidden)]
-pub use network_config as handout;
-#[doc(hidden)]
-pub use snapshot as pages;
-#[doc(hidden)]
-pub use versioned as since;

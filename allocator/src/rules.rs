@@ -16,15 +16,18 @@
 //! results. Until that entry, everything that is stored or sent is the same as in the previous version.
 //!
 //! To change a rule, add a `VersionedRule` and check it with `Store::is_rule_active`. To add a field, see
-//! [`crate::versioned`]. To add a command, return its version from [`Command::since`](crate::command::Command::since). A version can be extended until
+//! [`ipam_types::versioned`]. To add a command, return its version from [`Command::since`](ipam_types::command::Command::since). A version can be extended until
 //! a binary that knows it is released.
 
 use crate::planted_bugs;
 
-pub use crate::versioned::FIRST;
+pub use ipam_types::versioned::FIRST;
 
 /// The newest version that this binary knows.
 pub const NEWEST: u32 = 9;
+
+/// The version of the previous release. Older versions are only replayed: a leader activates this one by itself.
+pub const OLDEST_SERVED: u32 = 8;
 
 macro_rules! rules {
     ($($(#[doc = $doc:literal])+ $rule:ident => $version:literal,)+) => {

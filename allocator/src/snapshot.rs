@@ -423,7 +423,3 @@ impl fmt::Display for LoadError {
 }
 
 impl core::error::Error for LoadError {}
-
-// An alias for the name in release 0.2.0, which programs that depend on `ipam-client` may still use.
-#[doc(hidden)]
-pub use Snapshot as Cut;

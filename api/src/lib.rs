@@ -41,7 +41,3 @@ pub mod vlan;
 pub use parse::address_range;
 pub use problem::{Problem, Viewer};
 pub use reply::Reply;
-
-// Keep the module's name from version 0.2.0, which programs that depend on `ipam-client` may still use.
-#[doc(hidden)]
-pub use network_config as handout;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use allocator::command::Manager;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::TestCluster;
 use cluster_tests::http::Connection;
 use cluster_tests::terminal::{IpamctlTerminal, check_same_contents};
+use ipam_types::command::Manager;
 use serde_json::Value;
 
 use crate::fuzz::commands::{

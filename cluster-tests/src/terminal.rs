@@ -183,12 +183,12 @@ pub fn check_same_contents(original: &BTreeSet<String>, copy: &BTreeSet<String>)
 fn normalize_for_comparison(list: &str, item: &mut Value) -> Vec<String> {
     if list == "allocations" {
         // A reservation may be divided otherwise around holders, so this lists single addresses.
-        let block: allocator::prefix::Prefix = item["cidr"]
+        let block: ipam_types::prefix::Prefix = item["cidr"]
             .as_str()
             .and_then(|it| it.parse().ok())
             .expect("a block");
         let size = block.size().as_u128().unwrap_or(u128::MAX).min(256);
-        let first = allocator::prefix::address_number(block.first());
+        let first = ipam_types::prefix::address_number(block.first());
         return (0..size)
             .map(|offset| format!("{} has taken {:x}", item["pool"], first + offset))
             .collect();

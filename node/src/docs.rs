@@ -7,8 +7,8 @@ use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use allocator::{command, name, network_config, owners, reconcile};
 use clap::Args;
+use ipam_types::{command, name, network_config, owners, reconcile};
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 use parking_lot::Mutex;
 

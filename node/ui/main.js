@@ -90,10 +90,6 @@ async function navigate() {
   const [firstTenant] = session.tenants;
   const create = PAGES.get(route.page);
   if (!route.tenant && firstTenant) return replace(href({ ...route, tenant: firstTenant }));
-  // Redirect the URL that the table of hosts had in version 0.5.0.
-  if (route.page === "subnets" && route.params.tab === "hosts") {
-    return replace(href({ page: "hosts", params: { ...route.params, tab: undefined } }));
-  }
   const isIncomplete = create === poolPage || create === changesPage ? !route.name : route.page === "search" && !route.params.q;
   if (!create || isIncomplete || (!route.tenant && route.page && !CLUSTER_PAGES.includes(route.page))) return replace(href({}));
   if (current?.tenant !== route.tenant) {

@@ -7,9 +7,9 @@ use std::error::Error;
 use std::io::{Read, Write, stdin, stdout};
 
 use allocator::State;
-use allocator::command::Position;
 use bincode::config::standard;
 use bincode::serde::{decode_from_slice, encode_to_vec};
+use ipam_types::command::Position;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 

@@ -200,8 +200,8 @@ fn loader_thread() -> thread::Builder {
 
 #[cfg(test)]
 mod tests {
-    use allocator::command::{Command, Entry, Envelope, Position, Quota, Stamp, TenantSpec};
-    use allocator::name::{Labels, Name};
+    use ipam_types::command::{Command, Entry, Envelope, Position, Quota, Stamp, TenantSpec};
+    use ipam_types::name::{Labels, Name};
 
     use super::*;
 

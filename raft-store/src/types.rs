@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use allocator::answer::Answer;
 use bytes::Bytes;
+use ipam_types::answer::Answer;
 use openraft::alias;
 
 use crate::runtime::Runtime;

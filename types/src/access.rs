@@ -315,15 +315,3 @@ impl PresentedCredential {
         }
     }
 }
-
-// The names that these types had in 0.2.0, kept for programs that use `ipam-client`.
-#[doc(hidden)]
-pub use CredentialKind as PassKind;
-#[doc(hidden)]
-pub use CredentialSpec as PassSpec;
-#[doc(hidden)]
-pub use CredentialView as PassView;
-#[doc(hidden)]
-pub use Permission as Deed;
-#[doc(hidden)]
-pub use PresentedCredential as ShownPass;

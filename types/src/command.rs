@@ -312,7 +312,3 @@ pub enum Operation {
     /// Releases a claim. An allocation that has already ended counts as a success.
     ReleaseClaim(ClaimRelease),
 }
-
-// The name that this type had in 0.2.0, kept for programs that use `ipam-client`.
-#[doc(hidden)]
-pub use Conditional as Guarded;

@@ -72,23 +72,6 @@ impl Command {
             | Self::SettingsEdit(_) => FIRST,
         }
     }
-
-    /// Clears the optional fields of the command that state version `version` cannot represent. Essential fields stay.
-    pub fn fit(&mut self, version: u32) {
-        let fit_claim = |spec: &mut ClaimSpec| {
-            spec.ordinary &= version >= 2;
-            spec.exported_marks.selector.take_if(|_| version < 6);
-        };
-        if let Self::ClaimCreate(spec) = self {
-            fit_claim(spec);
-        } else if let Self::Batch { operations, .. } = self {
-            for operation in operations {
-                if let Operation::CreateClaim(spec) = operation {
-                    fit_claim(spec);
-                }
-            }
-        }
-    }
 }
 
 impl PoolSpec {

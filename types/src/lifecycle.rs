@@ -78,9 +78,3 @@ impl PoolLifecycle {
             .unwrap_or(self.policy() == ReclaimPolicy::Retain)
     }
 }
-
-// The names that these types had in 0.2.0, kept for programs that use `ipam-client`.
-#[doc(hidden)]
-pub use ClaimLifecycle as ClaimLife;
-#[doc(hidden)]
-pub use PoolLifecycle as PoolLife;

@@ -153,7 +153,3 @@ impl NetworkConfig {
         *parameters = parameters.take().or_else(|| above.parameters.clone());
     }
 }
-
-// The name that this type had in 0.2.0, kept for programs that use `ipam-client`.
-#[doc(hidden)]
-pub use NetworkConfig as Handout;

@@ -3,9 +3,9 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
+use ipam_types::manager_keys;
 use serde::{Deserialize, Serialize};
 
-use crate::manager_keys;
 use crate::types::{
     ClaimLifecycle, ClassChoice, Manager, Name, Owner, Phase, Placement, PoolSelector, Prefix,
     Purpose, Range,
@@ -60,7 +60,7 @@ pub(crate) struct RequestedClaimFields {
     pub(crate) family: bool,
     /// Whether the claim has the purpose `Reservation`.
     pub(crate) reservation: bool,
-    #[serde(with = "crate::versioned::v6")]
+    #[serde(with = "ipam_types::versioned::v6")]
     pub(crate) marks: ClaimMarks,
 }
 
@@ -87,7 +87,7 @@ pub(crate) struct Extras {
     pub(crate) annotations: PackedLabels,
     pub(crate) description: Box<str>,
     /// The class and scope that chose the claim's pool, if the request was by class.
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     pub(crate) class: Option<Box<ClassChoice>>,
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct Credential {
     pub(crate) used_at_ms: Option<u64>,
     /// For each grant in `spec`, the pools to which it is limited. Empty if no grant is limited to pools. The pool
     /// names in `spec` may be outdated.
-    #[serde(with = "crate::versioned::v6")]
+    #[serde(with = "ipam_types::versioned::v6")]
     pub(crate) pools: Vec<Vec<GrantedPool>>,
 }
 

@@ -31,11 +31,11 @@ pub(crate) struct Lifecycle {
     pub(crate) given_revision: Option<u64>,
     /// The prefix length that the claim had before it first grew. It is kept so that a repeat of the original request
     /// still matches.
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     pub(crate) grown_from: Option<u8>,
     /// The claim's first allocation, if the claim has since grown, been handed over or been renamed. It is the
     /// allocation itself if the claim has moved to a block that returned to its owner.
-    #[serde(with = "crate::versioned::v5")]
+    #[serde(with = "ipam_types::versioned::v5")]
     pub(crate) origin: Option<Box<ClaimOrigin>>,
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct GracePeriod {
     pub(crate) serial: u64,
     /// Whether the claim has moved from this block to another. The host may still use the old block, so no claim gets
     /// it back during the grace period.
-    #[serde(with = "crate::versioned::v6")]
+    #[serde(with = "ipam_types::versioned::v6")]
     pub(crate) moved: bool,
 }
 

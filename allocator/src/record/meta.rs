@@ -34,41 +34,41 @@ pub(crate) struct Meta {
     /// The wall time of the newest event that was dropped from the history.
     pub(crate) dropped_at_ms: u64,
     /// When the active version was activated; `None` for the first version.
-    #[serde(with = "crate::versioned::v2")]
+    #[serde(with = "ipam_types::versioned::v2")]
     pub(crate) activated: Option<Activated>,
     /// The revision at which access control was enabled. `None` if it is off, and 0 while a restored cluster awaits its
     /// first token.
-    #[serde(with = "crate::versioned::v3")]
+    #[serde(with = "ipam_types::versioned::v3")]
     pub(crate) access_since: Option<u64>,
     /// The latest restores, oldest first.
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     pub(crate) restores: Vec<Restore>,
     /// Whether a recovery is active: the cluster was restored, and no operator has ended the recovery yet.
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     pub(crate) recovering: bool,
     /// The latest corrections of wall time, oldest first.
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     pub(crate) corrections: Vec<Correction>,
     /// The memory that each voter has for the state, by node.
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     pub(crate) memory_budgets: Vec<MemoryBudget>,
     /// The hashes of the most recently used recovery tokens, oldest first. The list is in an `Arc` because each
     /// savepoint copies this record.
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     pub(crate) recovery_tokens: Option<Arc<[TokenHash]>>,
     /// The latest moves between spaces, oldest first.
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     pub(crate) space_moves: Option<Arc<[SpaceMove]>>,
     /// The sequence numbers of the oldest replaced record and of the next one.
-    #[serde(with = "crate::versioned::v6")]
+    #[serde(with = "ipam_types::versioned::v6")]
     pub(crate) replaced: (u64, u64),
     /// The revision after which the history keeps the records that changes replace. `None` if it does not keep them
     /// yet.
-    #[serde(with = "crate::versioned::v6")]
+    #[serde(with = "ipam_types::versioned::v6")]
     pub(crate) keeps_replaced_after: Option<u64>,
     /// What is known about the last writes in the most recently restored backup. `None` if there was no restore, or
     /// only before state version 7.
-    #[serde(with = "crate::versioned::v7")]
+    #[serde(with = "ipam_types::versioned::v7")]
     pub(crate) restored_tail: Option<Arc<RestoredTail>>,
 }
 

@@ -5,9 +5,9 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use ipam_types::manager_keys;
 use serde::{Deserialize, Serialize};
 
-use crate::manager_keys;
 use crate::types::{
     Address, Alias, Family, Gateway, Manager, Name, PoolOrigin, PoolSpec, Prefix, Range,
     SliceRecord,
@@ -39,30 +39,30 @@ pub(crate) struct Pool {
     pub(crate) created_revision: u64,
     pub(crate) created_at_ms: u64,
     pub(crate) updated_at_ms: u64,
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     pub(crate) closure: Closure,
     /// For a child pool, the allocations in the parent of its second and later blocks, in the order of `blocks`.
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     pub(crate) further: Vec<AllocationId>,
     /// The revision of the last change of the address plan that affected the pool. 0 if there was none.
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     pub(crate) replanned_revision: u64,
     /// The exceptions to the rule that a pool reserves just its own gateways: other pools' gateways that it reserves,
     /// and its own that a child pool reserves (invariant 22).
-    #[serde(with = "crate::versioned::v5")]
+    #[serde(with = "ipam_types::versioned::v5")]
     pub(crate) gateways: GatewayRolesByAddress,
     /// For the pool's name and each alias, the first name and creation time of the pool that it came from. An entry is
     /// omitted if it would repeat the name and this pool's creation time.
-    #[serde(with = "crate::versioned::v5")]
+    #[serde(with = "ipam_types::versioned::v5")]
     pub(crate) origins: BTreeMap<Name, PoolOrigin>,
     /// In a pool of single addresses: the next hops of its own or inherited routes, in order of address.
-    #[serde(with = "crate::versioned::v6")]
+    #[serde(with = "ipam_types::versioned::v6")]
     pub(crate) next_hops: Vec<Address>,
     /// The addresses that were removed from the pool's DHCP ranges and are still reserved, in order of address.
-    #[serde(with = "crate::versioned::v6")]
+    #[serde(with = "ipam_types::versioned::v6")]
     pub(crate) former_dhcp_ranges: Vec<FormerDhcpRange>,
     /// What the pool's last write as a `SliceConfig` stored with it. `None` if there was no such write.
-    #[serde(with = "crate::versioned::v7")]
+    #[serde(with = "ipam_types::versioned::v7")]
     pub(crate) slice: Option<Arc<SliceRecord>>,
 }
 
@@ -135,10 +135,10 @@ pub(crate) struct Content {
     /// For `NextFit`: the last address of the most recently allocated block.
     pub(crate) cursor: Option<Address>,
     /// Since when the pool has been empty, by the log clock. Set only for a pool that is deleted when it stays empty.
-    #[serde(with = "crate::versioned::v3")]
+    #[serde(with = "ipam_types::versioned::v3")]
     pub(crate) empty_since_ms: Option<u64>,
     /// The wall time of the last change to the pool's allocations. `None` if that was before state version 6.
-    #[serde(with = "crate::versioned::v6")]
+    #[serde(with = "ipam_types::versioned::v6")]
     pub(crate) changed_at_ms: Option<u64>,
 }
 

@@ -23,9 +23,9 @@ pub(crate) struct Tenant {
     pub(crate) created_at_ms: u64,
     pub(crate) updated_at_ms: u64,
     /// The recovery reports of the tenant's CNI hosts since the last restore, by host name.
-    #[serde(with = "crate::versioned::v4")]
+    #[serde(with = "ipam_types::versioned::v4")]
     pub(crate) reports: Arc<BTreeMap<Name, HostReport>>,
     /// The hosts that a roll call asks to report their pods' addresses. Empty unless a roll call is in progress.
-    #[serde(with = "crate::versioned::v6")]
+    #[serde(with = "ipam_types::versioned::v6")]
     pub(crate) roll_call: Arc<Vec<Name>>,
 }

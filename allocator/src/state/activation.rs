@@ -5,7 +5,8 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::manager_keys;
+use ipam_types::manager_keys;
+
 use crate::record::{AllocationId, ClaimMarks, Holder, PoolId};
 use crate::rules::VersionedRule;
 

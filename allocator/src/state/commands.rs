@@ -95,29 +95,6 @@ pub(super) fn dry_run(store: &mut Store, envelope: &Envelope) -> Answer {
     execute_and_roll_back(store, envelope, alarm)
 }
 
-/// Returns the rejection that the command would get during a memory alarm with `used_bytes` and `limit_bytes`.
-/// Implements [`State::memory_refusal`](crate::State::memory_refusal).
-pub(super) fn memory_refusal(
-    store: &mut Store,
-    envelope: &Envelope,
-    used_bytes: u64,
-    limit_bytes: u64,
-) -> Option<Rejection> {
-    let alarm = MemoryAlarm {
-        used_bytes,
-        limit_bytes,
-    };
-    let result = execute_and_roll_back(store, envelope, Some(alarm)).result;
-    let refusals = match result {
-        Ok(Outcome::Batch(results)) => results.into_iter().filter_map(Result::err).collect(),
-        Err(Rejection::BatchRefused { reasons, .. }) => reasons,
-        Err(refusal) => Vec::from([refusal]),
-        Ok(_) => Vec::new(),
-    };
-    let mut refusals = refusals.into_iter();
-    refusals.find(|refusal| matches!(refusal, Rejection::MemoryFull { .. }))
-}
-
 fn execute_and_roll_back(
     store: &mut Store,
     envelope: &Envelope,

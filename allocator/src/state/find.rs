@@ -3,7 +3,8 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::manager_keys;
+use ipam_types::manager_keys;
+
 use crate::ordered_index::IndexKey;
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;

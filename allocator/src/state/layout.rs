@@ -8,7 +8,8 @@ use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::manager_keys;
+use ipam_types::manager_keys;
+
 use crate::record::{GatewayRole, GatewayRolesByAddress, Pool, PoolBlock};
 use crate::types::{
     Address, Exclusion, ExclusionKind, Family, FormerUse, Gateway, PoolSpec, Prefix, Range,

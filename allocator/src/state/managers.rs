@@ -1,10 +1,11 @@
 //! Changes the manager of a claim or pool, only on an explicit request, and keeps it in agreement with the
-//! [legacy keys](crate::manager_keys) (invariant 24).
+//! [legacy keys](ipam_types::manager_keys) (invariant 24).
 
 use alloc::format;
 
-use crate::manager_keys;
-use crate::manager_keys::{LegacyKey, LegacyKeys};
+use ipam_types::manager_keys;
+use ipam_types::manager_keys::{LegacyKey, LegacyKeys};
+
 use crate::rules::VersionedRule;
 use crate::types::{ClaimSpec, Labels, LabelsChange, Manager, PoolSpec, Rejection};
 

@@ -36,7 +36,7 @@
 //! 15. Every address that a pool's policy excludes is reserved, unless it was allocated earlier; the pool reserves
 //!     nothing else. Allocations that violate the current policy are counted.
 //! 16. A suspect's scope and a scope's tenant exist, and neither record has a timestamp in the future.
-//! 17. A pool's network configuration is within the limits in [`crate::network_config`].
+//! 17. A pool's network configuration is within the limits in [`ipam_types::network_config`].
 //! 18. The memory counters are the sums over all records.
 //! 19. A pool's specification names its current parent or space, and its current blocks.
 //! 20. No alias is the name of a pool of its tenant. An alias has addresses, and only those of its pool.
@@ -47,7 +47,7 @@
 //!     From state version 6 on, the next hops of its effective routes are among its gateways.
 //! 23. A pool's current and former DHCP ranges are disjoint, lie in the pool and in none of its children, and are among the
 //!     addresses that it excludes (invariant 15).
-//! 24. From state version 6 on, every exclusion has a kind, and an object that declares a manager (see [`crate::manager_keys`]) has it.
+//! 24. From state version 6 on, every exclusion has a kind, and an object that declares a manager (see [`ipam_types::manager_keys`]) has it.
 //! 25. A pool's field `vlan` is a number, which its label and any parameter of that name repeat.
 //! 26. A pool's status says whether the pool is exhausted, and whether it has allocations that violate its policy.
 //!     Only [`State::verify_with_pool_statuses`] checks this.

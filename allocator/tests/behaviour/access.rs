@@ -1,10 +1,10 @@
 //! Tests of access control: what each role may do, and the effects of revoked and expired tokens.
 
-use allocator::access::{
+use ipam_types::access::{
     Bearer, CredentialKind, CredentialSpec, CredentialView, Grant, Identity, NodeGrant, Permission,
     PresentedCredential, Role, TokenHash,
 };
-use allocator::command::NodeBlock;
+use ipam_types::command::NodeBlock;
 
 use crate::prelude::*;
 

@@ -1,8 +1,8 @@
 //! Arithmetic on counts, prefixes and ranges of addresses.
 
-use allocator::command::Range;
-use allocator::count::Count;
-use allocator::prefix::{Address, Family, address_number, blocks_of};
+use ipam_types::command::Range;
+use ipam_types::count::Count;
+use ipam_types::prefix::{Address, Family, address_number, blocks_of};
 
 #[test]
 fn arithmetic_is_exact_up_to_two_to_the_128() {

@@ -2,7 +2,7 @@
 
 use std::assert_matches;
 
-use allocator::cells::{CellContent, GridView};
+use ipam_types::cells::{CellContent, GridView};
 use proptest::prelude::*;
 
 use crate::prelude::*;

@@ -8,7 +8,7 @@
     reason = "numbers that mean nothing by themselves"
 )]
 
-use allocator::command::Strategy;
+use ipam_types::command::Strategy;
 use proptest::prelude::*;
 
 use crate::network_config::route;

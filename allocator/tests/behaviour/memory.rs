@@ -1,7 +1,7 @@
 //! Tests of the memory alarm: which commands are rejected when the state reaches its memory budget.
 
-use allocator::access::{Bearer, CredentialSpec, Grant, Role, TokenHash};
 use allocator::state::RestoreOptions;
+use ipam_types::access::{Bearer, CredentialSpec, Grant, Role, TokenHash};
 
 use crate::prelude::*;
 use crate::reconcile::{reconcile_command, reconcile_request};
@@ -194,23 +194,6 @@ fn history_is_compacted_to_make_room_for_claims_without_memory_alarm() {
             .is_ok()
     );
     assert!(harness.state.memory_use().total_bytes() <= bytes);
-}
-
-#[test]
-fn before_version_4_memory_limit_can_be_checked_without_applying() {
-    let mut harness = with_sample_claims(StateHarness::at_version(3));
-    let digest = harness.state.digest();
-    let mut is_refused = |as_command: TestCommand| {
-        let refusal = harness.state.memory_refusal(&envelope(as_command), 10, 10);
-        refusal.is_some()
-    };
-    assert!(is_refused(claim_request("new", "p", "").into()));
-    assert!(is_refused(
-        batch_command(false, vec![claim_operation("new", "p", "")]).into()
-    ));
-    assert!(!is_refused(large_claim_spec("c1", "p").into()));
-    assert!(!is_refused(release_request("c1", None).into()));
-    assert_eq!(harness.state.digest(), digest);
 }
 
 /// They decide what is refused, so every node of version 4 must count alike.

@@ -1,6 +1,6 @@
 //! Tests of `nodeBlock` claims, which allocate from per-host child pools that are created and deleted on demand.
 
-use allocator::command::NodeBlock;
+use ipam_types::command::NodeBlock;
 
 use crate::prelude::*;
 

@@ -1,12 +1,12 @@
 //! Imports and helpers shared by the allocator's tests, mainly builders for names, blocks and commands.
 
-pub(crate) use allocator::{
-    State, answer::*, cascade::*, command::*, count::*, edit::*, filter::*, history::*,
-    lifecycle::*, name::*, network_config::*, owners::*, prefix::*, reconcile::*, rules,
-    settings::*, view::*, watch::*,
+pub(crate) use allocator::{State, rules};
+pub(crate) use ipam_types::{
+    answer::*, cascade::*, command::*, count::*, edit::*, filter::*, history::*, lifecycle::*,
+    name::*, network_config::*, owners::*, prefix::*, reconcile::*, settings::*, view::*, watch::*,
 };
 
-use allocator::access::PresentedCredential;
+use ipam_types::access::PresentedCredential;
 
 pub(crate) use crate::harness::{StateHarness, TENANT_REVISION, empty_state};
 pub(crate) use crate::refusals::format_rejection;

@@ -1,9 +1,9 @@
 //! Tests of restoring a backup: pools close to new claims, and clients re-register the blocks that they still use.
 
-use allocator::access::{Bearer, TokenHash};
-use allocator::plan::{PlanAction, PlanChange, PoolPlace};
-use allocator::recovery::{Completeness, HostDetails, RecoveryReport};
 use allocator::state::RestoreOptions;
+use ipam_types::access::{Bearer, TokenHash};
+use ipam_types::plan::{PlanAction, PlanChange, PoolPlace};
+use ipam_types::recovery::{Completeness, HostDetails, RecoveryReport};
 
 use crate::prelude::*;
 
@@ -516,7 +516,7 @@ fn past_lookup_fails_for_unconfirmed_holder_while_pool_was_closed() {
             &tenant,
             &space,
             parse_cidr(cidr),
-            allocator::history::Moment::Time(ms),
+            ipam_types::history::Moment::Time(ms),
         );
         past.ok().map(|past| past.lookup.allocation.is_some())
     };

@@ -1,9 +1,9 @@
 //! Tests of who may replace another tenant's claims and host blocks in a shared pool after a restore.
 
-use allocator::access::{
+use allocator::state::RestoreOptions;
+use ipam_types::access::{
     Bearer, CredentialSpec, Grant, PoolGrant, PresentedCredential, Role, TokenHash,
 };
-use allocator::state::RestoreOptions;
 
 use crate::prelude::*;
 

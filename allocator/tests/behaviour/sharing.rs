@@ -444,7 +444,7 @@ fn cell_counts_a_guests_pool_as_used_whatever_it_holds() {
     let grid = harness
         .state
         .cells(&name(TENANT), &name("p"), None, Some(24));
-    let allocator::cells::CellContent::Mixed(usage) = grid.unwrap().cells[0].content else {
+    let ipam_types::cells::CellContent::Mixed(usage) = grid.unwrap().cells[0].content else {
         panic!("the pool is partly used");
     };
     assert_eq!(usage.used.as_u128(), Some(16 + 1));

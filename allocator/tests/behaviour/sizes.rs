@@ -1,9 +1,9 @@
 //! Tests of the limits on the size of a record, of a command's copies, and of results.
 
-use allocator::plan::{PlanAction, PlanChange, PoolPlace};
-use allocator::recovery::{HOST_DETAILS_MAX, HostDetails, REPORTS_MAX, RecoveryReport};
 use allocator::rules::VersionedRule;
 use allocator::state::{RECORD_BYTES_MAX, RestoreOptions};
+use ipam_types::plan::{PlanAction, PlanChange, PoolPlace};
+use ipam_types::recovery::{HOST_DETAILS_MAX, HostDetails, REPORTS_MAX, RecoveryReport};
 
 use crate::plans::plan_change;
 use crate::prelude::*;

@@ -1,9 +1,9 @@
 //! Tests of correcting wall time, and the timestamps in the history, after the system clocks were wrong.
 
-use allocator::access::{Bearer, CredentialSpec, Grant, Role, TokenHash};
-use allocator::command::{Entry, Position, Stamp};
-use allocator::history::Moment;
 use allocator::state::RestoreOptions;
+use ipam_types::access::{Bearer, CredentialSpec, Grant, Role, TokenHash};
+use ipam_types::command::{Entry, Position, Stamp};
+use ipam_types::history::Moment;
 
 use crate::prelude::*;
 
@@ -241,8 +241,8 @@ fn history_reach_reports_shortfall_when_event_limit_cuts_retention() {
     let mut cluster = SkewedClockCluster::new(rules::NEWEST);
     assert_eq!(cluster.state.history_reach().since_ms, TEST_START_WALL_MS);
     let limit = |count| {
-        Command::SettingsEdit(allocator::settings::SettingsEdit {
-            events_max_count: allocator::settings::SettingChange::To(count),
+        Command::SettingsEdit(ipam_types::settings::SettingsEdit {
+            events_max_count: ipam_types::settings::SettingChange::To(count),
             ..Default::default()
         })
     };

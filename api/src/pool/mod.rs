@@ -9,7 +9,6 @@ pub(crate) mod status;
 
 use ipam_types::command::{self, ChildBlock, PRIORITY_DEFAULT, PoolSource, Strategy};
 use ipam_types::lifecycle::ReclaimPolicy;
-use ipam_types::manager_keys;
 use ipam_types::name::{Name, Owner};
 use ipam_types::prefix::{Address, Family, Prefix};
 use ipam_types::view::{self, PoolView};
@@ -241,16 +240,9 @@ impl Pool {
             || (self.shared_with.iter()).any(|with| with == "*" || with == tenant.as_str())
     }
 
-    /// Returns the program that manages the pool, if any. A server of version 0.4.0 or earlier sends no
-    /// `status.manager`, so the legacy label and annotation keys are the fallback.
+    /// Returns the program that manages the pool, if any.
     pub fn manager(&self) -> Option<command::Manager> {
-        match &self.status.manager {
-            Some(shown) => parse::manager(shown).ok(),
-            None => manager_keys::POOL_KEYS.declared_manager(
-                |key| self.labels.0.contains_key(key),
-                |key| self.annotations.0.contains_key(key),
-            ),
-        }
+        parse::manager(self.status.manager.as_ref()?).ok()
     }
 
     /// Converts a pool's view to a response that includes its `tenant`, for a list across tenants.

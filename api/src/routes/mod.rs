@@ -237,10 +237,6 @@ pub fn operation(id: &str) -> Option<&'static Operation> {
     operations().find(|operation| operation.id == id)
 }
 
-// Keep the type's name from version 0.2.0, which programs that depend on `ipam-client` may still use.
-#[doc(hidden)]
-pub use ParameterLocation as Place;
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;

@@ -4,7 +4,6 @@ use std::fmt::Write;
 
 use ipam_types::command::{ClaimFrom, Manager, Placement};
 use ipam_types::lifecycle::ReclaimPolicy;
-use ipam_types::manager_keys;
 use ipam_types::name::{Name, Owner};
 use ipam_types::prefix::{Address, Family};
 use ipam_types::view::{ClaimView, Phase};
@@ -240,17 +239,10 @@ pub struct ClaimStatus {
 }
 
 impl Claim {
-    /// Returns the program that manages the claim, if any. A server of version 0.4.0 or earlier sends no
-    /// `status.manager`, so the claim's name and the legacy label and annotation keys are the fallback.
+    /// Returns the program that manages the claim, if any.
     pub fn manager(&self) -> Option<Manager> {
-        match &self.status.manager {
-            Some(shown) => Manager::ALL.into_iter().find(|it| it.as_str() == shown),
-            None => manager_keys::declared_claim_manager(
-                self.name.as_str(),
-                |key| self.labels.0.contains_key(key),
-                |key| self.annotations.0.contains_key(key),
-            ),
-        }
+        let shown = self.status.manager.as_ref()?;
+        Manager::ALL.into_iter().find(|it| it.as_str() == shown)
     }
 
     /// Converts a claim's view to a response that includes its `tenant`, for a list across tenants.

@@ -1,7 +1,7 @@
 //! The checkers' model of one allocation: its claim and block, when clients saw it, and the earliest time it may have
 //! ended.
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use super::parsed_history::HistoryPosition;
 use super::verdict::EvidenceLine;

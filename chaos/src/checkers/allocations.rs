@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use super::allocation::{
     AcknowledgedCreation, AllocationSighting, LeaseTerm, NEVER_US, ObservedAllocation,

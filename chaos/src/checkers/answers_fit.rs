@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use super::CheckInput;
 use super::parsed_history::{ParsedHistory, ParsedRequest};

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use super::CheckInput;
 use super::allocation::{NEVER_US, ObservedAllocation};

@@ -46,7 +46,7 @@ mod whole_batches;
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 pub use verdict::{CheckerSummary, EvidenceLine, Finding, FindingKind, Verdict};
 

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use super::allocation::{allocation_exists_after_event, is_ending_event};
 use super::parsed_history::{

@@ -15,7 +15,7 @@
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use super::allocation::ObservedAllocation;
 use super::allocations::ObservedAllocations;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 /// The widest block of each block's group.
 #[derive(Debug, Default)]

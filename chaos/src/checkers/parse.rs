@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use super::allocation::{allocation_exists_after_event, is_ending_event};
 use super::parsed_history::{

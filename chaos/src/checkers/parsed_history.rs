@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use allocator::prefix::Prefix;
+use ipam_types::prefix::Prefix;
 
 use super::verdict::EvidenceLine;
 use crate::history::{AllocationChange, Listing};

@@ -1,9 +1,6 @@
 //! Fuzz target for HTTP request bodies: parses them into commands and applies those to a state.
 
 use allocator::State;
-use allocator::answer::Answer;
-use allocator::command::{Command, Entry, Envelope, Position, Stamp};
-use allocator::name::Name;
 use allocator::rules;
 use api::problem::{Problem, Viewer};
 use api::reply::Reply;
@@ -12,6 +9,9 @@ use api::requests::{
     MemberAdd, Naming, OwnerRelease, OwnersReconcile, PoolCreate, PoolPatch, SettingsPatch,
     TenantCreate, TenantPatch,
 };
+use ipam_types::answer::Answer;
+use ipam_types::command::{Command, Entry, Envelope, Position, Stamp};
+use ipam_types::name::Name;
 use raft_store::types::Payload;
 
 /// The request bodies that create the initial state: a tenant, two pools and a claim.

@@ -1,7 +1,7 @@
 //! Fuzz target for the manifest parser of `ipamctl`: YAML, JSON, and the manifests of other IPAM systems.
 
-use allocator::name::Name;
 use ctl::reading::documents;
+use ipam_types::name::Name;
 
 /// Each accepted object must be written as one document that parses to the same object.
 pub(super) fn fuzz_manifest(input: &[u8]) -> bool {

@@ -3,11 +3,11 @@
 use std::fmt::{Debug, Display};
 use std::str::FromStr;
 
-use allocator::name::{Name, Owner};
-use allocator::prefix::{Address, Prefix};
 use api::pool_selector::PoolSelector;
 use api::requests::{path, query};
 use api::scalar::{Cidr, Decimal, Hex128, Ratio, Time};
+use ipam_types::name::{Name, Owner};
+use ipam_types::prefix::{Address, Prefix};
 
 /// An accepted value must have one canonical text that parses to the same value. An invalid name must be invalid in a
 /// query too.

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::io::{Cursor, Write};
 
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use ctl_import::OfflinePlan;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 

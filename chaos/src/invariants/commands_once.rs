@@ -39,7 +39,7 @@ impl AtMostOnceInvariant {
 mod tests {
     use super::super::reported_change::sample_reported_event;
     use super::*;
-    use allocator::view::EventKind;
+    use ipam_types::view::EventKind;
 
     #[test]
     fn command_applied_twice_is_detected() -> Result<()> {

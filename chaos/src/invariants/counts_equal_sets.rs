@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use allocator::view::EventKind;
 use anyhow::{Result, ensure};
+use ipam_types::view::EventKind;
 
 use super::ReportedEvent;
 

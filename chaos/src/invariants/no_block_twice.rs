@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::Prefix;
-use allocator::view::EventKind;
 use anyhow::{Result, ensure};
+use ipam_types::prefix::Prefix;
+use ipam_types::view::EventKind;
 
 use super::ReportedEvent;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use allocator::view::EventKind;
 use anyhow::{Context, Result, ensure};
+use ipam_types::view::EventKind;
 
 use super::{ReplicatedChange, ReportedEvent};
 

@@ -1,7 +1,7 @@
 //! One event as a node reports it, in the form that the simulation's invariants compare across nodes.
 
-use allocator::prefix::Prefix;
-use allocator::view::{EventKind, EventView};
+use ipam_types::prefix::Prefix;
+use ipam_types::view::{EventKind, EventView};
 
 /// An event as a node reported it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -39,7 +39,7 @@ impl GaplessWatchInvariant {
 mod tests {
     use super::super::reported_change::sample_reported_event;
     use super::*;
-    use allocator::view::EventKind;
+    use ipam_types::view::EventKind;
 
     #[test]
     fn skipped_repeated_or_altered_event_is_detected() -> Result<()> {

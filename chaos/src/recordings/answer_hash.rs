@@ -2,10 +2,10 @@
 //!
 //! No text counts, so messages can be reworded and variants renamed. Changing what counts invalidates every recording.
 
-use allocator::answer::{Answer, Outcome, Rejection};
-use allocator::command::Entry;
-use allocator::prefix::{Address, Prefix};
-use allocator::view::PoolCidrView;
+use ipam_types::answer::{Answer, Outcome, Rejection};
+use ipam_types::command::Entry;
+use ipam_types::prefix::{Address, Prefix};
+use ipam_types::view::PoolCidrView;
 use raft_store::codec::{self, Record};
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,9 @@
 //! Collects the steps of a history. It also applies them, because later commands name generations and credentials.
 
 use allocator::State;
-use allocator::access::{Bearer, PresentedCredential, TokenHash};
-use allocator::command::{Command, Entry, Envelope, Stamp};
 use anyhow::Result;
+use ipam_types::access::{Bearer, PresentedCredential, TokenHash};
+use ipam_types::command::{Command, Entry, Envelope, Stamp};
 use raft_store::codec;
 
 use super::step::Step;
@@ -44,8 +44,7 @@ impl HistoryBuilder {
     }
 
     /// Adds a command, if a node would propose it in the active state version.
-    pub(super) fn send(&mut self, mut command: Command) -> Result<()> {
-        command.fit(self.state.version());
+    pub(super) fn send(&mut self, command: Command) -> Result<()> {
         if !is_known_to(&command, &self.state) {
             return Ok(());
         }

@@ -1,10 +1,10 @@
 //! Reads the written histories, for rules that random ones do not reach. `chaos/recordings/cases.txt` explains the syntax.
 
-use allocator::access::TokenHash;
-use allocator::command::{Command, Operation};
-use allocator::name::Name;
 use allocator::rules;
 use anyhow::{Context, Result, bail};
+use ipam_types::access::TokenHash;
+use ipam_types::command::{Command, Operation};
+use ipam_types::name::Name;
 use serde_json::{Value, json};
 
 use super::builder::HistoryBuilder;

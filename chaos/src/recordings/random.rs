@@ -1,9 +1,9 @@
 //! Draws a history for a release, with the generator of the random tests.
 
-use allocator::command::Command;
-use allocator::prefix::Family;
 use allocator::rules;
 use anyhow::Result;
+use ipam_types::command::Command;
+use ipam_types::prefix::Family;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};

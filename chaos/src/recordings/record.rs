@@ -4,10 +4,10 @@ use std::io::{Seek, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use allocator::command::Entry;
 use allocator::rules;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use ipam_types::command::Entry;
 use raft_store::codec::{self, Record};
 use serde::{Deserialize, Serialize};
 

@@ -1,10 +1,10 @@
 //! One step of a recorded history.
 
 use allocator::State;
-use allocator::answer::Answer;
-use allocator::command::Position;
 use allocator::state::RestoreOptions;
 use anyhow::Result;
+use ipam_types::answer::Answer;
+use ipam_types::command::Position;
 use raft_store::codec;
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +50,7 @@ impl Step {
     pub(super) fn describe(&self) -> String {
         match self {
             Self::Entry(bytes) => {
-                format!("{:?}", codec::decode::<allocator::command::Entry>(bytes))
+                format!("{:?}", codec::decode::<ipam_types::command::Entry>(bytes))
             }
             Self::Restore { .. } => format!("{self:?}"),
         }

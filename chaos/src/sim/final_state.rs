@@ -1,7 +1,7 @@
 //! Reads a node's claims and state digest at the end of a simulation, for the final checks.
 
-use allocator::filter::ClaimFilter;
 use anyhow::{Result, anyhow, bail, ensure};
+use ipam_types::filter::ClaimFilter;
 use node::replica::Replica;
 use raft_store::DigestAnswer;
 

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use allocator::prefix::Prefix;
 use anyhow::{Result, ensure};
+use ipam_types::prefix::Prefix;
 
 /// Number of hosts.
 pub(super) const POD_HOST_COUNT: usize = 3;

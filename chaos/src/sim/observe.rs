@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use allocator::view::{EventId, EventView};
 use anyhow::{Context, Result};
+use ipam_types::view::{EventId, EventView};
 use node::replica::{MemberRole, Replica};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allocator::prefix::Family;
+use ipam_types::prefix::Family;
 use raft_store::env::sim::Latency;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use allocator::command::Command;
 use allocator::rules;
 use chaos::fuzz::commands::{self, CommandHistoryOptions};
 use cluster_tests::requirements::print_uncaptured;
+use ipam_types::command::Command;
 
 /// How many more histories may run until every command has occurred. Thirty histories often lack a rare command such as
 /// `PoolRecover`.

@@ -34,7 +34,7 @@ from checks.pod_network_reinstall import GrownNetwork, SecondaryNetworks
 from checks.pod_network_roll_call import RollCall
 from checks.pod_network_years import DualStack, Growth, Ipv6Only, Reinstallation, Renewal
 from checks.racks import Racks
-from checks.rendered import RenderedFirstPolicy, RenderedPodNetwork, RenderedStatefulSet
+from checks.rendered import RenderedPodNetwork, RenderedStatefulSet
 from checks.requests import Failed, NotPossible
 from compose import Compose
 from elsewhere import Elsewhere
@@ -101,7 +101,6 @@ SUITES = {
         ["upgrading", "secondary_networks", "restoring", "restoring_continuously", "growing", "aggregating"],
     ),
     "rendered": (["--no-pod-network"], RenderedPodNetwork, ["installing"], ["refusing_changes", "growing"]),
-    "first-policy": (["--no-pod-network"], RenderedFirstPolicy, ["installing"], []),
     "replicas": ([], RenderedStatefulSet, ["installing"], ["refusing_changes", "shrinking", "keeping_addresses"]),
     "manifests": (
         [],

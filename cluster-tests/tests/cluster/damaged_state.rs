@@ -8,13 +8,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allocator::access::{CredentialKind, PresentedCredential};
-use allocator::command::{ClaimRelease, ClaimSpec, Command, Entry, Envelope, PoolRef, Stamp};
-use allocator::name::Name;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::http::Connection;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{STABLE_LEADER_FLAGS, TestCluster, wait};
+use ipam_types::access::{CredentialKind, PresentedCredential};
+use ipam_types::command::{ClaimRelease, ClaimSpec, Command, Entry, Envelope, PoolRef, Stamp};
+use ipam_types::name::Name;
 use openraft::EntryPayload;
 use raft_store::env::{Env, RealEnv};
 use raft_store::types::{LogEntry, Payload};

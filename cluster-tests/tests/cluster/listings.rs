@@ -192,7 +192,7 @@ async fn a_watch_resumes_in_the_middle_of_a_batch_from_the_printed_id() -> Resul
     let (_cluster, terminal) = cluster_with_claims().await?;
     let mut from = "0".to_owned();
     for expected in ["c0000", "c0001", "c0002"] {
-        let line = format!("watch --kind claim --from-revision {from} --count 1 -o json");
+        let line = format!("watch --kind Claim --from-revision {from} --count 1 -o json");
         let event: Value = serde_json::from_str(&terminal.run_ok("acme", &line)?)?;
         assert_eq!(event["object"]["name"], expected);
         event["id"].as_str().context("an id")?.clone_into(&mut from);

@@ -140,18 +140,8 @@ impl Archiver<'_> {
 
     async fn fetch_event_page(&self, after: EventId) -> Result<EventPage, CliError> {
         let after = format!("{}.{}", after.revision, after.ordinal);
-        match self
-            .client
-            .event_list(&Filter::new().limit(LIMIT_MAX).by("after", after))
-            .await
-        {
-            Ok(answer) => Ok(answer.body),
-            Err(Error::Refused(problem)) if problem.status == 404 => {
-                let text = "the node that answered is older than 0.3.0 and cannot list events for an archive";
-                Err(CliError::NotFound(text.to_owned()))
-            }
-            Err(error) => Err(error.into()),
-        }
+        let filter = Filter::new().limit(LIMIT_MAX).by("after", after);
+        Ok(self.client.event_list(&filter).await?.body)
     }
 
     /// Archives a page of the events that follow the event `after`. Returns whether the archive has caught up.

@@ -237,10 +237,10 @@ impl ConfirmFlags {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Family {
     /// 32-bit addresses
-    #[value(name = "IPv4", alias = "ipv4")]
+    #[value(name = "IPv4")]
     IPv4,
     /// 128-bit addresses
-    #[value(name = "IPv6", alias = "ipv6")]
+    #[value(name = "IPv6")]
     IPv6,
 }
 
@@ -275,10 +275,8 @@ pub enum Phase {
 #[value(rename_all = "PascalCase")]
 pub enum ReclaimPolicy {
     /// Free the block when the grace period ends
-    #[value(alias = "delete")]
     Delete,
     /// Keep the block until an operator reclaims it
-    #[value(alias = "retain")]
     Retain,
 }
 
@@ -313,16 +311,12 @@ pub struct ClaimPrecondition {
 #[value(rename_all = "PascalCase")]
 pub enum WatchedKind {
     /// Claims
-    #[value(alias = "claim")]
     Claim,
     /// Pools
-    #[value(alias = "pool")]
     Pool,
     /// Tenants
-    #[value(alias = "tenant")]
     Tenant,
     /// Classes
-    #[value(alias = "class")]
     Class,
 }
 

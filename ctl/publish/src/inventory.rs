@@ -30,7 +30,7 @@ pub(crate) struct Inventory {
     /// The pool and block of every claim, by claim name. Watch events update this map without a linearizable read, so
     /// it may be used only for warnings.
     pub(crate) claimed: BTreeMap<Name, (String, Prefix)>,
-    /// The ID of the cluster from which the inventory was read. `None` if the cluster's version is older than 0.6.0.
+    /// The ID of the cluster from which the inventory was read.
     pub(crate) cluster_id: Option<Hex128>,
 }
 

@@ -24,9 +24,6 @@ pub(crate) enum Severity {
     Warning,
     /// Advice after a correct edit. A note is printed only once.
     Note,
-    /// A warning that version 0.6.0 gave about something that is correct. It is never printed, but a script may still
-    /// pass its text to `--accept`.
-    Retired,
 }
 
 impl Warnings {

@@ -15,7 +15,6 @@ use client::{Answer, Client};
 use ctl_core::context::Context;
 use ctl_core::failure::{CliError, is_outage};
 use ctl_core::manifest::{self, Key, Kind, ManifestDocument, Slice, resize};
-use ctl_core::marks::MarkSupport;
 use ctl_core::output;
 use ctl_core::pool_notes;
 use ctl_core::progress::Progress;
@@ -59,7 +58,6 @@ struct ApplyRun<'a> {
     documents: Vec<ManifestDocument>,
     slices: Vec<Slice>,
     planned: PlannedObjects,
-    marks: MarkSupport,
     steps: Vec<ApplyStep>,
     failures: Vec<CliError>,
     /// The number of documents and deletions that were not tried because the cluster became unavailable.
@@ -91,7 +89,6 @@ impl<'a> ApplyRun<'a> {
             documents: loaded.documents,
             slices: loaded.slices,
             planned: PlannedObjects::default(),
-            marks: MarkSupport::default(),
             steps: Vec::new(),
             failures: Vec::new(),
             untried_count: 0,
@@ -387,9 +384,6 @@ impl<'a> ApplyRun<'a> {
         document: &ManifestDocument,
     ) -> Result<ApplyStep, client::Error> {
         let (client, key, mut request) = (&self.context.client, &document.key, document.creation());
-        if let Value::Object(fields) = &mut request {
-            self.marks.fit_request(client, &key.tenant, fields).await?;
-        }
         let mut step = ApplyStep::new(ApplyAction::Create, key);
         if !self.is_plan {
             step.blocks = blocks_in_response(&create_object(client, key, request).await?);
@@ -504,8 +498,6 @@ async fn fetch_object(client: &Client, key: &Key) -> Result<Option<Value>, clien
     let missing = [
         Code::TenantNotFound,
         Code::ClassNotFound,
-        // A node of version 0.2.0 has no route for classes, and answers with the generic `NotFound`.
-        Code::NotFound,
         Code::PoolNotFound,
         Code::ClaimNotFound,
     ];

@@ -86,8 +86,7 @@ where
     Ok(())
 }
 
-/// Prints how far back the cluster's history reaches. `since` is `None` from a node of 0.2.0, which does not report
-/// that time.
+/// Prints how far back the cluster's history reaches.
 pub(super) fn print_history_start(since: Option<Time>) {
     if let Some(since) = since {
         output::note(&format!("the history reaches back to {since}"));

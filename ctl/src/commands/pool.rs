@@ -102,9 +102,14 @@ async fn pool_create(context: &Context, create: &PoolCreate) -> Result<(), CliEr
     } else {
         client.pool_create(tenant, &document).await
     };
+    // An existing pool may be older than the field `allAddresses`, and give out all its addresses without that field.
     if document.all_addresses
         && !create.closed
-        && matches!(&answer, Err(client::Error::Refused(it)) if is_all_addresses_unsupported(it))
+        && let Err(client::Error::Refused(problem)) = &answer
+        && problem
+            .facts
+            .get("field")
+            .is_some_and(|it| it == "allAddresses")
     {
         document.all_addresses = false;
         answer = client.pool_create(tenant, &document).await;
@@ -216,15 +221,4 @@ async fn show_pool_map(
             .collect();
         table::render(&columns, &rows, false, false)
     })
-}
-
-/// Whether a refusal shows that the cluster, or the existing pool, is older than the field `allAddresses`.
-/// `--all-addresses` needed no field in those versions, so the request can be repeated without the field.
-fn is_all_addresses_unsupported(problem: &api::Problem) -> bool {
-    problem.known_code() == Some(api::problem::Code::VersionRefused)
-        || problem
-            .facts
-            .get("field")
-            .is_some_and(|field| field == "allAddresses")
-        || problem.fields().iter().any(|it| it.field == "allAddresses")
 }

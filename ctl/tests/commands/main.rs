@@ -541,7 +541,7 @@ async fn watch_prints_events_as_table_or_json_up_to_count() {
     ];
     let line = "GET /v1/tenants/acme/watch?kind=Pool&labelSelector=app%3Dweb&fromRevision=7";
     let node = MockNode::start([(line, 200, Value::String(stream.concat()))]).await;
-    let command = "watch --kind pool -l app=web --from-revision 7 --count 2";
+    let command = "watch --kind Pool -l app=web --from-revision 7 --count 2";
     let shown = run_as_acme(&node, command).await;
     assert_eq!((shown.code, shown.stderr.as_str()), (0, ""));
     expect![[r#"
@@ -557,6 +557,6 @@ async fn watch_prints_events_as_table_or_json_up_to_count() {
         .map(|line| serde_json::from_str::<Value>(line).unwrap()["type"].clone())
         .collect();
     assert_eq!(kinds, ["poolChanged", "poolDeleted"]);
-    let refused = run_as_acme(&node, "watch --kind pool").await;
+    let refused = run_as_acme(&node, "watch --kind Pool").await;
     assert_eq!(refused.code, 4, "{}", refused.stderr);
 }

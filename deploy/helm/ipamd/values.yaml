@@ -2,7 +2,7 @@
 
 image:
   repository: ipamd
-  # Default: the chart's appVersion. The image of 0.2.0 lacks the hooks, which then use the image of appVersion.
+  # Default: the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
   # Names of image pull Secrets.

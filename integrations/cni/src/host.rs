@@ -119,19 +119,10 @@ impl HostNetworkContext {
         Ok(results)
     }
 
-    /// Reads the tenant's recovery state. Returns `None` if the cluster runs 0.2.0, which lacks this route.
-    pub(crate) async fn fetch_recovery_state(
-        &self,
-    ) -> Result<Option<TenantRecovery>, client::Error> {
+    /// Reads the tenant's recovery state.
+    pub(crate) async fn fetch_recovery_state(&self) -> Result<TenantRecovery, client::Error> {
         let client = self.client.with_consistency(Consistency::Linearizable);
-        match client.tenant_recovery_show(&self.tenant).await {
-            Ok(shown) => Ok(Some(shown.body)),
-            // Return a missing tenant as an error, unlike the 404 of a missing route. The token has no access role in
-            // that tenant, or not yet.
-            Err(error) if is_tenant_missing(&error) => Err(error),
-            Err(client::Error::Refused(problem)) if problem.status == 404 => Ok(None),
-            Err(error) => Err(error),
-        }
+        Ok(client.tenant_recovery_show(&self.tenant).await?.body)
     }
 
     /// All claims that match a filter.

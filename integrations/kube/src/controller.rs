@@ -412,7 +412,7 @@ impl Controller<'_> {
         let mut boots: NodeBoots = serde_json::from_str(text("boots")).unwrap_or_default();
         let created_at = tenant.body.status.created_at.to_string();
         if !["", created_at.as_str()].contains(&text("tenantCreatedAt")) {
-            ipamd::start_roll_call(client, &tenant.body.name).await?;
+            client.roll_call_start(&tenant.body.name).await?;
             boots.clear();
         }
         let known: BTreeSet<&str> = text("nodes").split_whitespace().collect();

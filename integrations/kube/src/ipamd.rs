@@ -101,21 +101,6 @@ pub(crate) fn ignore_error_code<T>(
     }
 }
 
-/// Starts a roll call, in which the tenant's pools stay closed until the hosts have reported their pods' addresses.
-/// Does nothing if the cluster's state version has no roll calls: such a cluster was upgraded, not reinstalled.
-pub(crate) async fn start_roll_call(client: &Client, tenant: &Name) -> Result<()> {
-    if client
-        .tenant_recovery_show(tenant)
-        .await?
-        .body
-        .roll_call
-        .is_some()
-    {
-        client.roll_call_start(tenant).await?;
-    }
-    Ok(())
-}
-
 /// Lists the per-host blocks among the pools that match `filter`. It recognizes them by the owner and
 /// `keepEmptySeconds` that `nodeBlock` sets.
 pub(crate) async fn list_node_blocks(

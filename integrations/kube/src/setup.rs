@@ -121,7 +121,7 @@ async fn ensure_ipamd_objects(
     if arguments.cni {
         ensure_tenant(arguments, kubernetes, client).await?;
         if !have_agents_access(client, tenant).await? {
-            ipamd::start_roll_call(client, tenant).await?;
+            client.roll_call_start(tenant).await?;
         }
         if let Some(name) = &arguments.pool {
             ensure_pools(arguments, kubernetes, client, name).await?;

@@ -204,8 +204,7 @@ pub(crate) fn without_automatic_changes(
         .iter()
         .map(|(key, _)| *key)
         .filter(|key| *key != TERRAFORM_MARKER_ANNOTATION)
-        // Hide this annotation too. Before state version 6, it is the only record that a pool has taken over hosts, so
-        // an apply must not remove it.
+        // ipamd itself writes this annotation on an inserted pool, so no configuration has it.
         .chain((kind == ResourceKind::Pool).then_some(TAKEN_FROM_ANNOTATION));
     for (field, key) in labels.chain(annotations.map(|key| ("annotations", key))) {
         if let Some(all) = object.get_mut(field).and_then(Value::as_object_mut)

@@ -101,12 +101,8 @@ impl<'a> RemoteObject<'a> {
     pub(crate) async fn active_restore_revision(&self) -> Result<Option<u64>, ProviderError> {
         let client = self.session.client()?;
         let answer = client.tenant_recovery_show(&self.tenant).await;
-        match self.session.record_reachability(answer) {
-            Ok(Answer { body, .. }) => Ok(body.restore_revision.filter(|_| body.active)),
-            // A server before 0.3.0 lacks this route, so assume that no recovery is active.
-            Err(failure) if failure.code() == Some(Code::NotFound) => Ok(None),
-            Err(failure) => Err(failure),
-        }
+        let body = self.session.record_reachability(answer)?.body;
+        Ok(body.restore_revision.filter(|_| body.active))
     }
 
     pub(crate) async fn create(&self, request: Value) -> Result<Value, ProviderError> {

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use allocator::answer::Answer;
+use ipam_types::answer::Answer;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};

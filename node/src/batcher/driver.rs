@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use allocator::answer::{Answer, Outcome, Swept};
-use allocator::command::{Command, Envelope};
 use allocator::rules;
-use allocator::settings::{EVENTS_AGE_SECONDS_DEFAULT, SettingChange, SettingsEdit};
-use allocator::view::EventId;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use ipam_types::answer::{Answer, Outcome, Swept};
+use ipam_types::command::{Command, Envelope};
+use ipam_types::settings::{EVENTS_AGE_SECONDS_DEFAULT, SettingChange, SettingsEdit};
+use ipam_types::view::EventId;
 use raft_store::AppliedState;
 use raft_store::codec::EncodedCommand;
 use raft_store::types::Payload;
@@ -44,7 +44,7 @@ const QUORUM_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The resolution of Tokio's timers, and so the shortest time for which the driver sleeps.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 /// How long the first leader waits for all members to report their clocks and supported state versions. Without those reports, the
-/// cluster starts with the first state version.
+/// cluster starts with the previous release's state version.
 const MEMBER_VERSIONS_WAIT_MAX: Duration = Duration::from_secs(2);
 /// How long a command that the driver creates itself, such as `Tick` or `Expire`, may wait for its result.
 const INTERNAL_COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
@@ -99,6 +99,8 @@ pub(crate) struct BatcherDriver {
     last_proposal: Instant,
     /// When to check next for pending leases and grace periods.
     expiry_check_at: Instant,
+    /// The earliest time at which an old state version is replaced, after an earlier attempt.
+    activation_retry_at: Instant,
     /// When to show the log clock next whether this leader can commit.
     progress_check_at: Instant,
 }
@@ -145,6 +147,7 @@ impl BatcherDriver {
             is_cluster_formed: false,
             last_proposal: Instant::now(),
             expiry_check_at: Instant::now(),
+            activation_retry_at: Instant::now(),
             progress_check_at: Instant::now(),
         }
     }
@@ -269,6 +272,7 @@ impl BatcherDriver {
         let Some(term) = self.leader_term else { return };
         self.report_commit_progress_if_due(term);
         self.queue_expiry_command_if_due();
+        self.queue_activations_if_due();
         if self.paused.load(Ordering::Acquire) {
             return;
         }
@@ -323,6 +327,24 @@ impl BatcherDriver {
             self.push_internal(Command::Expire {
                 holds_max: EXPIRIES_PER_COMMAND_MAX,
             });
+        }
+    }
+
+    /// Replaces a state version that is older than the previous release's, as soon as every member supports that
+    /// release's version. A rollback to the previous release stays possible.
+    fn queue_activations_if_due(&mut self) {
+        let (dependencies, now) = (&self.dependencies, Instant::now());
+        let active = dependencies.applied.version();
+        if active < rules::OLDEST_SERVED
+            && self.is_cluster_formed
+            && now >= self.activation_retry_at
+            && dependencies.clock.knows_wall_time()
+            && (dependencies.supported_version)() >= Some(rules::OLDEST_SERVED)
+        {
+            self.activation_retry_at = now + INTERNAL_COMMAND_TIMEOUT;
+            for version in active + 1..=rules::OLDEST_SERVED {
+                self.push_internal(Command::ActivateVersion { version });
+            }
         }
     }
 
@@ -382,7 +404,7 @@ impl BatcherDriver {
         let all_applied = self.dependencies.applied.at().index == status.last_log_index;
         let version = (self.dependencies.supported_version)();
         let has_waited = self.role_since.elapsed() >= MEMBER_VERSIONS_WAIT_MAX;
-        let version = version.or_else(|| has_waited.then_some(rules::FIRST));
+        let version = version.or_else(|| has_waited.then_some(rules::OLDEST_SERVED));
         // Wait for the majority's wall time, because an object that is created without it would be dated 1970 forever.
         let is_timed = has_waited || self.dependencies.clock.knows_wall_time();
         if let (true, Some(cluster_id), Some(version)) = (

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use super::returning_clients::ReturningClients;
 
 /// Maximum commands in an entry.
-pub(crate) const COMMANDS_PER_ENTRY_MAX: usize = allocator::command::ENTRY_COMMANDS_MAX;
+pub(crate) const COMMANDS_PER_ENTRY_MAX: usize = ipam_types::command::ENTRY_COMMANDS_MAX;
 /// Maximum encoded bytes of commands in an entry, unless it is one command alone.
 pub(crate) const BYTES_PER_ENTRY_MAX: usize = 256 << 10;
 /// Limits the entries that are proposed but not yet applied: a small entry takes one slot, and a large entry four. The

@@ -12,8 +12,8 @@ mod wall;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allocator::command::Stamp;
 use allocator::planted_bugs::{Bug, planted};
+use ipam_types::command::Stamp;
 use parking_lot::Mutex;
 use raft_store::env::Env;
 
@@ -128,7 +128,7 @@ impl LogClock {
 
     /// Reads this node's wall clock, and recomputes the majority's wall time from all voters' readings. Called about
     /// once a second.
-    pub(crate) fn update_majority_time(&self, voters: &[u64], state_wall_ms: u64) {
+    pub(crate) fn update_majority_time(&self, voters: &[u64]) {
         let now = self.env.monotonic();
         let own = WallClockReading {
             wall_ms: self.env.wall_ms(),
@@ -136,7 +136,7 @@ impl LogClock {
         };
         let mut wall = self.wall.lock();
         wall.record_reading(self.node_id, own);
-        wall.update_majority_time(voters, now, state_wall_ms);
+        wall.update_majority_time(voters, now);
     }
 
     /// Whether this node has a recent estimate of the majority's wall time.
@@ -212,9 +212,9 @@ mod tests {
         let env = Arc::new(SimEnv::new(1, SimFs::new(1)));
         let clock = LogClock::new(Arc::clone(&env) as Arc<dyn Env>, 1, PATIENCE);
         assert_eq!(clock.stamp(1).wall_ms, None, "nothing was read yet");
-        clock.update_majority_time(&[1, 2, 3], 0);
+        clock.update_majority_time(&[1, 2, 3]);
         assert_eq!(clock.stamp(1).wall_ms, None, "one of three is no majority");
-        clock.update_majority_time(&[1], 0);
+        clock.update_majority_time(&[1]);
         assert_eq!(clock.stamp(1).wall_ms, Some(env.wall_ms()));
         env.wall_jump_ms(20_000);
         let apart = clock.skew_seconds().expect("there is a majority");

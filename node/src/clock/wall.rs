@@ -62,14 +62,9 @@ impl MajorityWallClock {
             .then(|| settled.extrapolated(now))
     }
 
-    /// Recomputes the majority's wall time from the voters' recent readings. `state_wall_ms` is the wall time in the
-    /// replicated state, or 0 if the state has none.
-    pub(crate) fn update_majority_time(
-        &mut self,
-        voters: &[u64],
-        now: Duration,
-        state_wall_ms: u64,
-    ) {
+    /// Recomputes the majority's wall time from the voters' recent readings. The first reading after a start is accepted
+    /// at once: after a long outage, waiting for a second one would date the first events before that outage.
+    pub(crate) fn update_majority_time(&mut self, voters: &[u64], now: Duration) {
         self.readings
             .retain(|_, reading| now.saturating_sub(reading.read_at) <= CLOCK_READING_TTL);
         let heard: BTreeMap<u64, u64> = voters
@@ -83,11 +78,8 @@ impl MajorityWallClock {
             wall_ms: lower_median(&heard),
             read_at: now,
         };
-        let known = match self.accepted {
-            Some(settled) => settled.extrapolated(now),
-            None => state_wall_ms,
-        };
-        if known == 0 || known.abs_diff(median.wall_ms) <= UNCONFIRMED_JUMP_MS_MAX {
+        let known = self.accepted.map(|settled| settled.extrapolated(now));
+        if known.is_none_or(|known| known.abs_diff(median.wall_ms) <= UNCONFIRMED_JUMP_MS_MAX) {
             self.accepted = Some(median);
             self.pending_jump = None;
             return;
@@ -141,7 +133,7 @@ mod tests {
     /// Name, voters, clocks by node, expected time.
     type WallTimeCase<'a> = (&'a str, &'a [u64], &'a [(u64, u64)], Option<u64>);
 
-    fn majority_time_from_clocks(voters: &[u64], clocks: &[(u64, u64)], state: u64) -> Option<u64> {
+    fn majority_time_from_clocks(voters: &[u64], clocks: &[(u64, u64)]) -> Option<u64> {
         let mut wall = MajorityWallClock::default();
         for (node, wall_ms) in clocks {
             wall.record_reading(
@@ -152,7 +144,7 @@ mod tests {
                 },
             );
         }
-        wall.update_majority_time(voters, Duration::ZERO, state);
+        wall.update_majority_time(voters, Duration::ZERO);
         wall.majority_time_at(Duration::ZERO)
     }
 
@@ -215,7 +207,7 @@ mod tests {
         ];
         for (name, voters, clocks, expected) in cases {
             assert_eq!(
-                majority_time_from_clocks(voters, clocks, TODAY_UNIX_MS),
+                majority_time_from_clocks(voters, clocks),
                 expected,
                 "{name}"
             );
@@ -235,7 +227,7 @@ mod tests {
                 };
                 wall.record_reading(*node, reading);
             }
-            wall.update_majority_time(&[1, 2, 3], seconds(second), TODAY_UNIX_MS);
+            wall.update_majority_time(&[1, 2, 3], seconds(second));
             wall.majority_time_at(seconds(second))
         };
         assert_eq!(
@@ -260,7 +252,11 @@ mod tests {
     fn clock_step_is_not_confirmed_by_a_different_majority() {
         let mut wall = MajorityWallClock::default();
         let stepped = TODAY_UNIX_MS + 10 * UNCONFIRMED_JUMP_MS_MAX;
-        for (second, nodes) in [(0, [1, 2]), (20, [1, 3]), (24, [1, 3])] {
+        wall.accepted = Some(WallClockReading {
+            wall_ms: TODAY_UNIX_MS,
+            read_at: Duration::ZERO,
+        });
+        for (second, nodes) in [(10, [1, 2]), (20, [1, 3]), (24, [1, 3])] {
             let read_at = Duration::from_secs(second);
             for node in nodes {
                 wall.record_reading(
@@ -271,17 +267,9 @@ mod tests {
                     },
                 );
             }
-            wall.update_majority_time(&[1, 2, 3], read_at, TODAY_UNIX_MS);
+            wall.update_majority_time(&[1, 2, 3], read_at);
             assert_eq!(wall.majority_time_at(read_at), None, "after {second} s");
         }
-    }
-
-    #[test]
-    fn new_cluster_accepts_the_first_majority_wall_time() {
-        assert_eq!(
-            majority_time_from_clocks(&[1, 2, 3], &[(1, TODAY_UNIX_MS), (2, TODAY_UNIX_MS)], 0),
-            Some(TODAY_UNIX_MS)
-        );
     }
 
     #[test]
@@ -302,7 +290,7 @@ mod tests {
                 read_at: later,
             },
         );
-        wall.update_majority_time(&[1, 2, 3], later, TODAY_UNIX_MS);
+        wall.update_majority_time(&[1, 2, 3], later);
         assert_eq!(wall.majority_time_at(later), None);
     }
 }

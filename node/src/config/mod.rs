@@ -18,8 +18,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use allocator::name::{NAME_ALLOWED, Name};
 use bytesize::ByteSize;
+use ipam_types::name::{NAME_ALLOWED, Name};
 
 pub use error::ConfigError;
 pub(crate) use flags::IssuerParser;

@@ -35,8 +35,6 @@ use crate::peers::{CallError, PeerLink, PeerLinkRegistry, PeerTarget};
 /// Timeout for an append of a replication stream. Dead connections are detected sooner, and a node whose sync hangs longer stops
 /// itself.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(10);
-/// The first peer protocol version in which a follower syncs consecutive appends together.
-const PIPELINING_PROTOCOL_MIN: u16 = 4;
 
 type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
 
@@ -144,11 +142,6 @@ impl AppendLink for PeerNetwork {
             // Ignore a failure: if this append is lost, the next append or heartbeat carries the commit index.
             drop(link.send_oneway(&Request::Append(append), deadline));
         }
-    }
-
-    fn accepts_pipelining(&self) -> bool {
-        let protocol = self.link(LinkKind::Raft).peer_protocol_max();
-        protocol >= Some(PIPELINING_PROTOCOL_MIN)
     }
 }
 

@@ -3,8 +3,8 @@
 use std::iter;
 use std::net::SocketAddr;
 
-use allocator::prefix::{Prefix, address_number, address_of_number};
 use hyper::{Method, StatusCode};
+use ipam_types::prefix::{Prefix, address_number, address_of_number};
 use serde_json::{Value, json};
 
 use super::client::{DemoError, DevClient, json_to_text, post_json};

@@ -3,7 +3,6 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use allocator::name::Name;
 use api::headers::MERGE_PATCH;
 use api::problem::{Code, Problem};
 use api::requests::path;
@@ -15,6 +14,7 @@ use http_body_util::BodyExt;
 use hyper::body::Body as _;
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HOST, IF_MATCH, IF_NONE_MATCH};
 use hyper::{HeaderMap, Method, Version};
+use ipam_types::name::Name;
 
 use super::Limits;
 use super::access::{AccessRequest, RequestAuthorization};

@@ -1,10 +1,10 @@
 //! Records the metrics and log lines for a write once its result is known.
 
-use allocator::answer::{Outcome, Rejection};
-use allocator::command::ClaimSpec;
-use allocator::name::Name;
-use allocator::owners::PoolTally;
 use api::problem::{Code, Problem};
+use ipam_types::answer::{Outcome, Rejection};
+use ipam_types::command::ClaimSpec;
+use ipam_types::name::Name;
+use ipam_types::owners::PoolTally;
 
 use super::call::ApiRequest;
 use super::server::Server;

@@ -2,14 +2,14 @@
 //! state.
 
 use allocator::State;
-use allocator::answer::Rejection;
-use allocator::listing::PageError;
 use allocator::memory::{PAGE_VIEW_BYTES, ViewBytes};
 use allocator::state::Lists;
-use allocator::view::Page;
 use api::headers::IF_MIN_REVISION;
 use api::problem::{Problem, Viewer};
 use api::requests::query::{self, PageKey, Reading};
+use ipam_types::answer::Rejection;
+use ipam_types::listing::PageError;
+use ipam_types::view::Page;
 
 use super::answer::{HandlerError, ListPage, RevisionHeaders};
 use super::budget::{OBJECT_RESERVATION_BYTES, PAGE_RESERVATION_BYTES};

@@ -1,15 +1,15 @@
 //! The write path of the HTTP handlers: proposes a command through the replica, and turns the result into a response.
 
-use allocator::answer::{Answer, Outcome, Rejection};
-use allocator::command::{ClaimFrom, ClaimRelease, Command, Envelope, Operation, PoolSelector};
-use allocator::name::Name;
-use allocator::view::ComingFree;
 use api::problem::{Problem, Viewer};
 use api::reply::{self, Body, Reply};
 use api::views::{EventRestore, Pool};
 use axum::response::Response;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
+use ipam_types::answer::{Answer, Outcome, Rejection};
+use ipam_types::command::{ClaimFrom, ClaimRelease, Command, Envelope, Operation, PoolSelector};
+use ipam_types::name::Name;
+use ipam_types::view::ComingFree;
 
 use super::answer::{self, HandlerError, HandlerResult, RevisionHeaders};
 use super::budget::estimate_result_bytes;
@@ -300,8 +300,8 @@ fn propose_error_problem(error: &ProposeError) -> Problem {
 
 #[cfg(test)]
 mod tests {
-    use allocator::access::CredentialKind;
     use api::requests::SettingsPatch;
+    use ipam_types::access::CredentialKind;
 
     use super::*;
 

@@ -10,17 +10,17 @@
 use std::collections::BTreeSet;
 
 use allocator::State;
-use allocator::answer::Rejection;
 use allocator::memory::PAGE_VIEW_BYTES;
-use allocator::name::Name;
 use allocator::state::{ClaimBlock, ClaimBlockChange, EventRef, ListKey};
-use allocator::view::{ClaimView, EventId, EventKind, Page};
-use allocator::watch::{WatchedKind, WatchedObject};
 use api::kube::format::Format;
 use api::kube::metadata::{self, ClaimIdentity, DEFAULT_NAMESPACE};
 use api::kube::options::Selection;
 use api::kube::{Status, ip_allocation, slice_ipam};
 use api::problem::Problem;
+use ipam_types::answer::Rejection;
+use ipam_types::name::Name;
+use ipam_types::view::{ClaimView, EventId, EventKind, Page};
+use ipam_types::watch::{WatchedKind, WatchedObject};
 use serde_json::Value;
 
 use super::client_cache::{ClientCache, ObjectChange, relist_status};

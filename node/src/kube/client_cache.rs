@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use allocator::name::Name;
 use api::kube::Status;
 use api::kube::metadata::DEFAULT_NAMESPACE;
 use api::kube::options::Selection;
+use ipam_types::name::Name;
 use serde_json::Value;
 
 use super::resource::KubeObjectRecord;

@@ -2,9 +2,6 @@
 //! Objects are translated to `/v1` requests, and parsed by the same code.
 
 use allocator::State;
-use allocator::command::{AllocationReclaim, ClaimRelease, Command, PoolSpec};
-use allocator::name::Name;
-use allocator::view::{ClaimView, Phase};
 use api::fields::SPEC_ANNOTATION;
 use api::kube::metadata::ClaimIdentity;
 use api::kube::saved::Saved;
@@ -13,6 +10,9 @@ use api::kube::{Status, Subject};
 use api::requests::{
     ClaimCreate, ClaimPatch, ClassCreate, ClassPatch, Naming, PoolCreate, PoolPatch,
 };
+use ipam_types::command::{AllocationReclaim, ClaimRelease, Command, PoolSpec};
+use ipam_types::name::Name;
+use ipam_types::view::{ClaimView, Phase};
 use serde_json::{Map, Value};
 
 use super::resource::{KubeObjectRecord, ResourceKind};

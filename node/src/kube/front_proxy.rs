@@ -1,8 +1,8 @@
 //! Authenticates a kube-apiserver by its front proxy certificate, and reads the user and the project from its headers.
 
-use allocator::name::Name;
 use api::kube::Status;
 use hyper::HeaderMap;
+use ipam_types::name::Name;
 
 use crate::http::access::ProxiedUser;
 use crate::http::caller::ClientConnection;

@@ -7,10 +7,7 @@
 use std::io;
 
 use allocator::State;
-use allocator::listing::{Listing, PageError};
-use allocator::name::Name;
 use allocator::state::ListKey;
-use allocator::view::EventId;
 use api::kube::Status;
 use api::kube::format::Format;
 use api::kube::options::Selection;
@@ -21,6 +18,9 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use hyper::StatusCode;
+use ipam_types::listing::{Listing, PageError};
+use ipam_types::name::Name;
+use ipam_types::view::EventId;
 use raft_store::AppliedState;
 use serde_json::Value;
 

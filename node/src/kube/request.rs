@@ -1,8 +1,6 @@
 //! A request to the Kubernetes API: the objects and the verb that its path and method name, and helpers that all verbs
 //! use.
 
-use allocator::access::Permission;
-use allocator::name::Name;
 use api::kube::format::Format;
 use api::kube::options::{Query, ReleasedBlocks, Selection};
 use api::kube::{Status, Subject, VERSION, metadata};
@@ -10,6 +8,8 @@ use axum::body::Body;
 use axum::response::Response;
 use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
+use ipam_types::access::Permission;
+use ipam_types::name::Name;
 use serde_json::Value;
 
 use super::resource::ResourceKind;

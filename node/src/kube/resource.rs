@@ -3,21 +3,21 @@
 //! Views are taken under the state's lock, and rendered as objects afterwards.
 
 use allocator::State;
-use allocator::answer::{Outcome, Rejection};
-use allocator::class::ClassView;
-use allocator::filter::{AllocationFilter, LabelSelector};
-use allocator::lifecycle::ReclaimPolicy;
 use allocator::memory::ViewBytes;
-use allocator::name::Name;
-use allocator::slice::SliceRecord;
 use allocator::state::{ClaimBlock, ClaimOutline, ListKey, Lists, PoolOutline};
-use allocator::view::{AllocationView, ClaimView, Page, Phase, PoolView, Purpose};
 use api::fields::SPEC_ANNOTATION;
 use api::kube::metadata;
 use api::kube::options::{ReleasedBlocks, Selection};
 use api::kube::{
     Kind, ip_allocation, ip_claim, ip_class, ip_pool, slice_config, slice_ipam, worker_slice_config,
 };
+use ipam_types::answer::{Outcome, Rejection};
+use ipam_types::class::ClassView;
+use ipam_types::filter::{AllocationFilter, LabelSelector};
+use ipam_types::lifecycle::ReclaimPolicy;
+use ipam_types::name::Name;
+use ipam_types::slice::SliceRecord;
+use ipam_types::view::{AllocationView, ClaimView, Page, Phase, PoolView, Purpose};
 use serde_json::Value;
 
 use super::slices::{self, ClusterSubnet};

@@ -5,8 +5,6 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::{Arc, LazyLock};
 
-use allocator::access::Permission;
-use allocator::name::Name;
 use api::kube::format::Format;
 use api::kube::options::Query;
 use api::kube::{Kind, Status, discovery};
@@ -17,6 +15,8 @@ use axum::response::Response;
 use bytes::Bytes;
 use hyper::header::{HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use hyper::{Method, StatusCode};
+use ipam_types::access::Permission;
+use ipam_types::name::Name;
 use serde_json::json;
 
 use super::front_proxy::{self, FrontProxy};

@@ -9,14 +9,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::State;
-use allocator::answer::Rejection;
-use allocator::filter::AllocationFilter;
-use allocator::name::{Name, Owner};
-use allocator::owners::RELEASE_BLOCKS_MAX;
-use allocator::slice::SliceRecord;
 use allocator::state::{ClaimBlock, ClaimOutline, ListKey, Lists};
-use allocator::view::{AllocationView, ClaimView, Page, Phase, PoolView, Purpose};
 use api::kube::{slice_config, slice_ipam, worker_slice_config};
+use ipam_types::answer::Rejection;
+use ipam_types::filter::AllocationFilter;
+use ipam_types::name::{Name, Owner};
+use ipam_types::owners::RELEASE_BLOCKS_MAX;
+use ipam_types::slice::SliceRecord;
+use ipam_types::view::{AllocationView, ClaimView, Page, Phase, PoolView, Purpose};
 
 use crate::http::read::POOLS_PER_LOCK;
 

@@ -8,7 +8,6 @@
 use std::time::Duration;
 
 use allocator::State;
-use allocator::view::EventId;
 use api::kube::Status;
 use api::kube::format::Format;
 use api::kube::options::resource_version;
@@ -18,6 +17,7 @@ use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
 use hyper::StatusCode;
+use ipam_types::view::EventId;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};

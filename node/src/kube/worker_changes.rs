@@ -6,8 +6,8 @@
 
 use allocator::State;
 use allocator::state::{ClaimBlock, ClaimBlockChange};
-use allocator::view::{ClaimView, Phase};
 use api::kube::{slice_ipam, worker_slice_config};
+use ipam_types::view::{ClaimView, Phase};
 use serde_json::json;
 
 use super::client_cache::ObjectChange;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use allocator::owners::PoolTally;
-use allocator::view::{AllocationView, ClaimView, EventKind, EventView};
 use api::scalar::{Cidr, Time};
+use ipam_types::owners::PoolTally;
+use ipam_types::view::{AllocationView, ClaimView, EventKind, EventView};
 
 use super::{AUDIT, TARGET};
 
@@ -30,7 +30,7 @@ pub(crate) fn log_claim_allocated(claim: &ClaimView, context: RequestLogContext<
         tenant = claim.spec.tenant.as_str(),
         pool = claim.pool.as_str(),
         claim = claim.spec.name.as_str(),
-        owner = claim.spec.owner.as_ref().map(allocator::name::Owner::as_str),
+        owner = claim.spec.owner.as_ref().map(ipam_types::name::Owner::as_str),
         block = %Cidr(claim.block),
         generation = claim.generation,
         duration_ms = to_fractional_ms(context.duration),
@@ -49,7 +49,7 @@ pub(crate) fn log_claim_released(claim: &ClaimView, context: RequestLogContext<'
         tenant = claim.spec.tenant.as_str(),
         pool = claim.pool.as_str(),
         claim = claim.spec.name.as_str(),
-        owner = claim.spec.owner.as_ref().map(allocator::name::Owner::as_str),
+        owner = claim.spec.owner.as_ref().map(ipam_types::name::Owner::as_str),
         block = %Cidr(claim.block),
         generation = claim.generation,
         duration_ms = to_fractional_ms(context.duration),
@@ -84,7 +84,7 @@ pub(crate) fn log_block_reacquired(claim: &ClaimView, context: RequestLogContext
         tenant = claim.spec.tenant.as_str(),
         pool = claim.pool.as_str(),
         claim = claim.spec.name.as_str(),
-        owner = claim.spec.owner.as_ref().map(allocator::name::Owner::as_str),
+        owner = claim.spec.owner.as_ref().map(ipam_types::name::Owner::as_str),
         block = %Cidr(claim.block),
         generation = claim.generation,
         previously_released_at = claim.previously_released_at_ms.map(|ms| Time(ms).to_string()),
@@ -104,7 +104,7 @@ pub(crate) fn log_manual_reclaim(allocation: &AllocationView, context: RequestLo
         tenant = allocation.tenant.as_str(),
         pool = allocation.pool.as_str(),
         claim = allocation.claim.as_ref().map(|(_, name)| name.as_str()),
-        owner = allocation.owner.as_ref().map(allocator::name::Owner::as_str),
+        owner = allocation.owner.as_ref().map(ipam_types::name::Owner::as_str),
         block = %Cidr(allocation.cidr),
         generation = allocation.generation,
         duration_ms = to_fractional_ms(context.duration),
@@ -131,7 +131,7 @@ pub(crate) fn log_lease_or_grace_expiry(event: &EventView) {
         tenant = claim.spec.tenant.as_str(),
         pool = claim.pool.as_str(),
         claim = claim.spec.name.as_str(),
-        owner = claim.spec.owner.as_ref().map(allocator::name::Owner::as_str),
+        owner = claim.spec.owner.as_ref().map(ipam_types::name::Owner::as_str),
         block = %Cidr(claim.block),
         generation = claim.generation,
         revision = event.id.revision,

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use allocator::name::Name;
-use allocator::owners::PoolTally;
-use allocator::prefix::Family;
+use ipam_types::name::Name;
+use ipam_types::owners::PoolTally;
+use ipam_types::prefix::Family;
 use metrics::{Counter, Histogram, Unit};
 
 use super::cardinality::{OTHER_POOLS_LABEL, POOLS_WITH_OWN_SERIES_MAX};

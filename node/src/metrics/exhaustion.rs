@@ -9,9 +9,9 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use allocator::name::Name;
 use allocator::state::PoolLoad;
 use api::scalar::Ratio;
+use ipam_types::name::Name;
 use raft_store::AppliedState;
 
 use super::pools::{PoolScanCursor, next_pool_page};

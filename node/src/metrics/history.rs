@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use allocator::history::Reach;
+use ipam_types::history::Reach;
 
 const OLDEST_EVENT_TIME_METRIC: &str = "ipam_history_oldest_event_timestamp_seconds";
 const HISTORY_SHORTFALL_METRIC: &str = "ipam_history_shortfall_seconds";

@@ -1,7 +1,7 @@
 //! Counters of expired claim leases, reclaimed blocks and returned blocks. Each is counted on the node that handled the
 //! request, or on the leader.
 
-use allocator::answer::Swept;
+use ipam_types::answer::Swept;
 
 const EXPIRATIONS_METRIC: &str = "ipam_expirations_total";
 const RECLAIMS_METRIC: &str = "ipam_reclaims_total";

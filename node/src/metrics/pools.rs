@@ -1,9 +1,9 @@
 //! Iterates over all pools for the metrics, one page at a time, so that the state lock is never held for long.
 
-use allocator::count::Count;
-use allocator::filter::TenantKey;
-use allocator::name::Name;
 use allocator::state::PoolLoad;
+use ipam_types::count::Count;
+use ipam_types::filter::TenantKey;
+use ipam_types::name::Name;
 use raft_store::AppliedState;
 
 /// The number of pools that are read under the lock at once, which takes about a hundred microseconds.

@@ -1,9 +1,9 @@
 //! Renders the `/metrics` response: the recorded metrics, followed by pool gauges computed from the state.
 
-use allocator::count::Count;
-use allocator::name::Name;
-use allocator::prefix::Family;
 use allocator::state::PoolLoad;
+use ipam_types::count::Count;
+use ipam_types::name::Name;
+use ipam_types::prefix::Family;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use raft_store::AppliedState;
@@ -309,10 +309,10 @@ impl OtherPoolsTotals {
 #[cfg(test)]
 mod tests {
     use allocator::State;
-    use allocator::command::{
+    use ipam_types::command::{
         Command, Entry, Envelope, PoolCidr, PoolSource, PoolSpec, Position, Stamp, TenantSpec,
     };
-    use allocator::name::Labels;
+    use ipam_types::name::Labels;
 
     use super::*;
 
@@ -324,7 +324,7 @@ mod tests {
             labels: Labels::new(),
             annotations: Labels::new(),
             description: "".into(),
-            quota: allocator::command::Quota::default(),
+            quota: ipam_types::command::Quota::default(),
         }))];
         for index in 0..count {
             let cidr = format!("10.0.{index}.0/24").parse().unwrap();
@@ -349,12 +349,12 @@ mod tests {
         }
         let last = Name::new(&format!("p{}", count - 1)).unwrap();
         commands.push(Command::ClaimCreate(Box::new(
-            allocator::command::ClaimSpec {
+            ipam_types::command::ClaimSpec {
                 prefix_length: Some(24),
-                ..allocator::command::ClaimSpec::new(
+                ..ipam_types::command::ClaimSpec::new(
                     tenant.clone(),
                     Name::new("c").unwrap(),
-                    allocator::command::PoolRef {
+                    ipam_types::command::PoolRef {
                         tenant: None,
                         name: last,
                     },

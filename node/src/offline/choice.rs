@@ -7,9 +7,9 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use allocator::recovery::Completeness;
 use api::plural::counted;
 use api::scalar::Time;
+use ipam_types::recovery::Completeness;
 use raft_store::backup::Backup;
 use raft_store::env::Env;
 use raft_store::types::LogId;

@@ -211,7 +211,7 @@ pub(crate) async fn run_restore_command(
         let names: Vec<&str> = restored
             .bindings
             .iter()
-            .map(allocator::name::Name::as_str)
+            .map(ipam_types::name::Name::as_str)
             .collect();
         tell(format!(
             "Warning: these role bindings are valid again, even if they were deleted after the backup: {}. Review them with `ipamctl binding list`.",

@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use allocator::recovery::Completeness;
 use api::scalar::Time;
 use backup_dir::{BackupFile, LogReader};
+use ipam_types::recovery::Completeness;
 use raft_store::backup::Backup;
 use raft_store::env::Fs;
 

@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 
 use allocator::State;
-use allocator::name::Name;
 use api::scalar::Time;
 use api::views::Change;
+use ipam_types::name::Name;
 use raft_store::backup::{Backup, Found};
 
 const LAST_WRITES_SHOWN: u64 = 5;

@@ -4,8 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use allocator::recovery::Completeness;
 use api::scalar::Time;
+use ipam_types::recovery::Completeness;
 use raft_store::backup::{Backup, is_data_dir};
 use raft_store::env::Env;
 use tempfile::NamedTempFile;

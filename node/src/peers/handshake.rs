@@ -19,15 +19,7 @@ use serde::{Deserialize, Serialize};
 
 /// The lowest and highest peer protocol version that this binary supports: that of the previous release, and its own. A
 /// release adds at most one version, and a new request is sent only to peers that support it.
-///
-/// | version | what it added |
-/// |---|---|
-/// | 1 | |
-/// | 2 | state digests are compared; a damaged node gets a peer's state; nodes stop one at a time; a chosen node can be made leader |
-/// | 3 | nodes report their version and address; a node whose log has diverged can be rebuilt |
-/// | 4 | a follower syncs consecutive appends together, so a leader may send it several at once |
-/// | 5 | nodes share the times of the last backups |
-pub(crate) const PROTOCOL_VERSION_RANGE: (u16, u16) = (1, 5);
+pub(crate) const PROTOCOL_VERSION_RANGE: (u16, u16) = (5, 5);
 
 /// The purpose of a connection to a peer. Each kind has its own socket, so that one kind of traffic cannot delay
 /// another.

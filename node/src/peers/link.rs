@@ -243,15 +243,6 @@ impl PeerLink {
         self.state.info.lock().clone()
     }
 
-    /// The newest protocol version that the peer speaks, while it is connected.
-    pub(crate) fn peer_protocol_max(&self) -> Option<u16> {
-        self.state
-            .info
-            .lock()
-            .as_ref()
-            .map(|info| info.protocol_max)
-    }
-
     /// When the peer was last heard on this link.
     pub(crate) fn last_contact(&self) -> Option<Instant> {
         *self.state.last_contact.lock()

@@ -48,7 +48,7 @@ fn result_within(result: ForwardReply, bytes_max: usize) -> ForwardReply {
 #[cfg(test)]
 #[expect(clippy::manual_assert_eq, reason = "a failure would print megabytes")]
 mod tests {
-    use allocator::answer::{Answer, Rejection, Swept};
+    use ipam_types::answer::{Answer, Rejection, Swept};
 
     use super::*;
 

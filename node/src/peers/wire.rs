@@ -1,12 +1,12 @@
 //! The request and reply types of the peer protocol, encoded with the store's codec.
 //!
 //! Every message carries its schema version, so that a later release can read an earlier one's. Existing encodings never change: a
-//! new variant goes at the end, and a new field is marked (`allocator::versioned`). Log entries are sent as stored, without being
+//! new variant goes at the end, and a new field is marked (`ipam_types::versioned`). Log entries are sent as stored, without being
 //! decoded.
 
-use allocator::answer::Answer;
-use allocator::command::Envelope;
 use bytes::Bytes;
+use ipam_types::answer::Answer;
+use ipam_types::command::Envelope;
 use raft_store::codec::{
     EncodedCommand, EntryRecord, LogIdRecord, MemberRecord, MembershipRecord, Record,
     STATE_VERSION, SnapshotMetaRecord, VoteRecord,
@@ -92,7 +92,7 @@ pub(crate) enum Request {
         /// CRC-32C of all bytes.
         crc: u32,
     },
-    /// Asks for the state digest after an entry. This and the following requests need protocol version 2.
+    /// Asks for the state digest after an entry.
     DigestAfter {
         /// The log index of the entry after which the digest is wanted.
         index: u64,
@@ -118,14 +118,14 @@ pub(crate) enum Request {
         /// Which tokens are active on the sender, encoded like `tenants`.
         tokens: u64,
     },
-    /// The sender's version and address, which the hello cannot carry. This and the following requests need protocol version 3.
+    /// The sender's version and address, which the hello cannot carry.
     Introduce(NodeVersionAndAddress),
     /// Like `StateSend`, but the state must include an entry beyond this index.
     StateSendBeyond {
         /// The last entry that the sender has applied.
         index: u64,
     },
-    /// The times of the latest backups that the sender knows of. This request needs protocol version 5.
+    /// The times of the latest backups that the sender knows of.
     BackedUp(BackupTimes),
 }
 

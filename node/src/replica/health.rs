@@ -5,7 +5,6 @@ use std::time::Duration;
 use allocator::rules;
 
 use super::freshness::READY_STALENESS_MAX;
-use super::maintenance::BINARY_VERSION_PROTOCOL_MIN;
 use super::{ClusterStatus, Health, MemberRole, MemberStatus, ReplicaInner};
 use crate::formation::FormationState;
 use crate::peers::DialError;
@@ -121,22 +120,13 @@ impl ReplicaInner {
         health
     }
 
-    /// The version of a member's binary.
+    /// The version of a member's binary, while that member is connected.
     fn member_binary_version(&self, id: u64) -> Option<String> {
         if id == self.local.node_id() {
             return Some(self.local.version_and_address().version);
         }
-        let info = self.peers.peer_node_info(id)?;
-        if info.protocol_max >= BINARY_VERSION_PROTOCOL_MIN {
-            return Some(self.local.member_version_and_address(id)?.version);
-        }
-        // Releases 0.1.0 and 0.2.0 do not report their version, so infer it from the newest state version that the
-        // member supports.
-        match info.state_known {
-            1 => Some("0.1.0".to_owned()),
-            3 => Some("0.2.0".to_owned()),
-            _ => None,
-        }
+        self.peers.peer_node_info(id)?;
+        Some(self.local.member_version_and_address(id)?.version)
     }
 
     /// Why there is no connection to a reachable member, with advice for the operator. `None` if the member is

@@ -5,9 +5,9 @@
 use std::fmt::Write as _;
 
 use allocator::State;
-use allocator::answer::Rejection;
-use allocator::filter::ClaimFilter;
-use allocator::view::ClaimView;
+use ipam_types::answer::Rejection;
+use ipam_types::filter::ClaimFilter;
+use ipam_types::view::ClaimView;
 use raft_store::AppliedState;
 
 /// Maximum number of claims that a refusal lists.

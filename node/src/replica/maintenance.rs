@@ -5,23 +5,17 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use allocator::command::Command;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::ReplicaInner;
 use super::active_tenants::NO_REQUESTER_ACTIVE;
 use super::gauges::RaftGauges;
-use super::shutdown_lock::SHUTDOWN_LOCK_PROTOCOL_MIN;
 use crate::members;
 use crate::peers::PeerTarget;
 use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{BackupTimes, Reply, Request};
 
-/// The first peer protocol version in which nodes exchange their binary version and address.
-pub(super) const BINARY_VERSION_PROTOCOL_MIN: u16 = 3;
-/// The first peer protocol version in which nodes exchange the times of backups.
-const BACKUP_TIMES_PROTOCOL_MIN: u16 = 5;
 /// The pause between two rounds of maintenance.
 const MAINTENANCE_ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// The shorter pause between maintenance rounds until the majority's wall time is known. Anything written before then
@@ -94,39 +88,25 @@ impl ReplicaInner {
             };
             let link = self.peers.get_or_create_link(&target, LinkKind::Calls);
             let request = Request::Report(self.own_report());
-            let info = self.peers.peer_node_info(*id);
-            let is_reported = tenants != NO_REQUESTER_ACTIVE
-                && info.is_some_and(|info| info.protocol_max >= SHUTDOWN_LOCK_PROTOCOL_MIN);
             async move {
                 let sent = Instant::now();
-                if let Ok(Reply::Report(report)) =
-                    link.call(&request, sent + PEER_REPORT_TIMEOUT).await
-                {
-                    // Assume that the clock was read halfway through the round trip.
-                    self.record_report(*id, report, sent.elapsed() / 2);
-                }
-                if link
-                    .peer_node_info()
-                    .is_some_and(|info| info.protocol_max >= BINARY_VERSION_PROTOCOL_MIN)
-                {
-                    let introduction = Request::Introduce(self.local.version_and_address());
-                    // Ignore a failure, because the next round sends the version and address again.
-                    drop(link.send_oneway(&introduction, Instant::now() + PEER_REPORT_TIMEOUT));
-                }
+                let reply = link.call(&request, sent + PEER_REPORT_TIMEOUT).await;
+                let Ok(Reply::Report(report)) = reply else {
+                    return;
+                };
+                // Assume that the clock was read halfway through the round trip.
+                self.record_report(*id, report, sent.elapsed() / 2);
+                // Ignore the failures below, because the next round sends everything again.
+                let deadline = Instant::now() + PEER_REPORT_TIMEOUT;
+                let introduction = Request::Introduce(self.local.version_and_address());
+                drop(link.send_oneway(&introduction, deadline));
                 let backups = self.backups.times();
-                let protocol = link.peer_node_info().map(|info| info.protocol_max);
-                if backups != BackupTimes::default() && protocol >= Some(BACKUP_TIMES_PROTOCOL_MIN)
-                {
-                    let deadline = Instant::now() + PEER_REPORT_TIMEOUT;
+                if backups != BackupTimes::default() {
                     drop(link.send_oneway(&Request::BackedUp(backups), deadline));
                 }
-                if is_reported {
+                if tenants != NO_REQUESTER_ACTIVE {
                     let activity = Request::ActiveTenants { tenants, tokens };
-                    // Ignore a failure, because the next round reports the activity again in a second.
-                    drop(
-                        link.call(&activity, Instant::now() + PEER_REPORT_TIMEOUT)
-                            .await,
-                    );
+                    drop(link.call(&activity, deadline).await);
                 }
             }
         });
@@ -143,13 +123,7 @@ impl ReplicaInner {
             .voter_ids()
             .into_iter()
             .collect();
-        // If the active state version can correct a wrong time, pass 0, so that the first majority reading after a
-        // start is accepted at once. After a long outage, waiting for a second reading would date the first events
-        // before that outage.
-        let is_correctable = self.applied.version() >= Command::TimeCorrect.since();
-        let state_wall_ms = self.applied.read(|state| state.clock().wall_ms());
-        self.clock
-            .update_majority_time(&voters, if is_correctable { 0 } else { state_wall_ms });
+        self.clock.update_majority_time(&voters);
         let Some(seconds) = self.clock.skew_seconds() else {
             return;
         };

@@ -3,17 +3,12 @@
 //! The budget is derived from the memory limit. If the process still nears its limit, through fragmentation or many connections,
 //! the node lowers its budget to the current size of the state. The state then cannot grow, but may reuse memory that releases
 //! free.
-//!
-//! Before state version 4 the log has no budgets. A node that is full then refuses growth locally, before proposing, and history
-//! cannot be trimmed.
 
 use std::sync::Once;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use allocator::answer::{Answer, Swept};
-use allocator::command::{Command, Envelope};
 use allocator::memory::MemoryBudget;
+use ipam_types::command::{Command, Envelope};
 use raft_store::codec::EncodedCommand;
 use tokio::sync::MutexGuard;
 use tokio::time::error::Elapsed;
@@ -22,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::memory_report::{
     MEMORY_WARN_PERCENT, MemoryReport, ProcessMemory, reaches_percent_of_limit,
 };
-use super::{Proposed, Replica, ReplicaInner};
+use super::{Replica, ReplicaInner};
 use crate::memory::{Limit, resident_bytes};
 
 /// The interval between checks of the state's size.
@@ -41,8 +36,6 @@ const LARGE_ANSWER_BYTES: u64 = 2 << 20;
 const LARGE_ANSWER_COMMAND_BYTES_MIN: usize = 512;
 /// How long a command with a large result waits for the previous such command, before it is refused as too busy.
 const LARGE_ANSWER_WAIT_MAX: Duration = Duration::from_secs(1);
-/// The first state version that stores the nodes' memory budgets.
-const MEMORY_BUDGET_STATE_VERSION: u32 = 4;
 
 impl Replica {
     /// Watches this process's memory for as long as it is polled.
@@ -75,30 +68,6 @@ impl Replica {
 }
 
 impl ReplicaInner {
-    /// Returns a refusal if this node's memory is full and the command would grow the state. This local check applies
-    /// only while the active state version has no cluster-wide memory alarm.
-    pub(super) fn reject_if_memory_full(&self, envelope: &Envelope) -> Option<Proposed> {
-        let is_full = self.memory.refuses_locally.load(Ordering::Relaxed);
-        if !is_full || self.applied.version() >= MEMORY_BUDGET_STATE_VERSION {
-            return None;
-        }
-        let (used_bytes, limit_bytes) = (*self.memory.report.lock())?.used_and_limit_bytes();
-        let refusal = self
-            .applied
-            .try_out(|state| state.memory_refusal(envelope, used_bytes, limit_bytes))?;
-        let at = self.applied.at();
-        let leader = self.consensus.status().leadership.leader;
-        Some(Proposed {
-            answer: Answer {
-                revision: at.revision,
-                swept: Swept::default(),
-                result: Err(refusal),
-            },
-            index: at.index.unwrap_or(0),
-            leader: leader.unwrap_or(self.local.node_id()),
-        })
-    }
-
     /// Whether memory is tight, and the command is a batch that releases or repeats many large claims.
     pub(super) fn needs_large_answer_lock(&self, command: &EncodedCommand) -> bool {
         if command.size() < LARGE_ANSWER_COMMAND_BYTES_MIN || !self.memory.is_over_half_of_budget()
@@ -147,7 +116,6 @@ impl ReplicaInner {
                 process,
                 used: state.memory_use(),
                 budget: state.memory_budget().unwrap_or(own),
-                is_replicated: state.version() >= MEMORY_BUDGET_STATE_VERSION,
                 history_bytes_max: state.settings().events_max_bytes,
             };
             (report, state.memory_budgets().to_vec())
@@ -164,8 +132,7 @@ impl ReplicaInner {
     ) -> Option<Command> {
         let (me, status) = (self.local.node_id(), self.consensus.status());
         let leader = status.leadership.leader?;
-        if !report.is_replicated || self.resign_requested.is_cancelled() || self.check.is_damaged()
-        {
+        if self.resign_requested.is_cancelled() || self.check.is_damaged() {
             return None;
         }
         let (node, bytes) = (me, report.process.budget_bytes());

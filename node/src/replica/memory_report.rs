@@ -1,7 +1,5 @@
 //! This node's memory measurements, and the budget, warnings and metrics that follow from them.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-
 use allocator::memory::{MemoryBudget, MemoryUse};
 use bytesize::ByteSize;
 use parking_lot::Mutex;
@@ -21,9 +19,6 @@ const LOWER_BUDGET_AFTER_READINGS: u32 = 2;
 #[derive(Debug, Default)]
 pub(super) struct LastMemoryCheck {
     pub(super) report: Mutex<Option<MemoryReport>>,
-    /// Whether this node refuses growth by itself, because its memory is full and the active state version has no
-    /// cluster-wide memory alarm.
-    pub(super) refuses_locally: AtomicBool,
     /// The lock that a command with a large result holds from its proposal until it completes.
     pub(super) large_answer: AsyncMutex<()>,
 }
@@ -40,9 +35,8 @@ impl LastMemoryCheck {
 pub(super) struct MemoryReport {
     pub(super) process: ProcessMemory,
     pub(super) used: MemoryUse,
-    /// The cluster's memory budget, or this node's own budget before [`MEMORY_BUDGET_STATE_VERSION`].
+    /// The cluster's memory budget, or this node's own budget until the cluster has one.
     pub(super) budget: MemoryBudget,
-    pub(super) is_replicated: bool,
     /// The configured maximum size of the event history.
     pub(super) history_bytes_max: u64,
 }
@@ -110,18 +104,7 @@ impl ProcessMemory {
 impl MemoryReport {
     /// The bytes that count towards the alarm, and their limit.
     pub(super) fn used_and_limit_bytes(&self) -> (u64, u64) {
-        let objects = (self.used.objects_bytes, self.budget.objects_bytes_max());
-        // Before the state version with budgets, history cannot be trimmed, so let the whole state grow to 1.5 times
-        // the budget. That takes half of the memory reserved for a snapshot, but an upgrade must not make a cluster
-        // refuse writes that it accepted before.
-        let total = (self.used.total_bytes(), self.budget.bytes / 2 * 3);
-        let is_fuller = u128::from(total.0) * u128::from(objects.1)
-            > u128::from(objects.0) * u128::from(total.1);
-        if !self.is_replicated && is_fuller {
-            total
-        } else {
-            objects
-        }
+        (self.used.objects_bytes, self.budget.objects_bytes_max())
     }
 
     fn is_full(&self) -> bool {
@@ -133,8 +116,7 @@ impl MemoryReport {
     /// reached that lower limit.
     fn is_history_trimmed(&self) -> bool {
         let bytes_max = self.budget.history_bytes_max(self.used);
-        self.is_replicated
-            && bytes_max < self.history_bytes_max
+        bytes_max < self.history_bytes_max
             && reaches_percent_of_limit(self.used.history_bytes, bytes_max, 95)
     }
 
@@ -159,16 +141,12 @@ impl MemoryReport {
         let history = ByteSize(self.budget.history_bytes_max(self.used));
         let node = self.budget.node;
         let fill = format!("the state uses {used} of the {limit} available on node {node}");
-        let (meanwhile, remedy) = if self.is_replicated {
-            let trimmed = format!(" and history is trimmed to {history}");
-            (trimmed, "release claims or give that node more memory")
-        } else {
-            let remedy = "run `ipamctl cluster upgrade` so that history can be trimmed, release claims, or give the node more memory";
-            (" by this node".to_owned(), remedy)
-        };
+        let remedy = "release claims or give that node more memory";
         match warning {
             MemoryWarning::Full => {
-                format!("memory alarm: {fill}, so growth is refused{meanwhile}; {remedy}")
+                format!(
+                    "memory alarm: {fill}, so growth is refused and history is trimmed to {history}; {remedy}"
+                )
             }
             MemoryWarning::NearlyFull => format!("memory is nearly full: {fill}; {remedy}"),
             MemoryWarning::HistoryTrimmed => format!(
@@ -186,10 +164,6 @@ impl MemoryReport {
 
     pub(super) fn publish(&self, watch: &LastMemoryCheck) {
         *watch.report.lock() = Some(*self);
-        let refuses_locally = self.is_full() && !self.is_replicated;
-        watch
-            .refuses_locally
-            .store(refuses_locally, Ordering::Relaxed);
         let (state_bytes, state_limit_bytes) = self.used_and_limit_bytes();
         metrics::memory::MemoryGauges {
             limit_bytes: self.process.limit.bytes,

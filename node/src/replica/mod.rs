@@ -50,7 +50,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allocator::command::Envelope;
+use ipam_types::command::Envelope;
 use parking_lot::Mutex;
 use raft_store::{AppliedState, StoreControl, StoreFailure, StoreTasks};
 use tokio::runtime::Handle;

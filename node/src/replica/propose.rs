@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use allocator::command::{Command, Envelope};
 use allocator::planted_bugs::{Bug, planted};
+use ipam_types::command::{Command, Envelope};
 use raft_store::codec::{EncodeError, EncodedCommand};
 use tokio::time::Instant;
 
@@ -23,13 +23,10 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 impl ReplicaInner {
     pub(super) async fn propose(
         &self,
-        mut envelope: Envelope,
+        envelope: Envelope,
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
-        let command = self.encode_for_all_members(&mut envelope, deadline).await?;
-        if let Some(refused) = self.reject_if_memory_full(&envelope) {
-            return Ok(refused);
-        }
+        let command = self.encode_for_all_members(&envelope, deadline).await?;
         drop(envelope);
         let Ok(_guard) = self
             .lock_for_large_answer(self.needs_large_answer_lock(&command))
@@ -55,13 +52,10 @@ impl ReplicaInner {
 
     pub(super) async fn dry_run(
         &self,
-        mut envelope: Envelope,
+        envelope: Envelope,
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
-        self.encode_for_all_members(&mut envelope, deadline).await?;
-        if let Some(refused) = self.reject_if_memory_full(&envelope) {
-            return Ok(refused);
-        }
+        self.encode_for_all_members(&envelope, deadline).await?;
         loop {
             self.refuse_if_stopping()?;
             let result = match self.router.route() {
@@ -93,7 +87,7 @@ impl ReplicaInner {
     /// Encodes the command for a log entry, in a format that every member can read.
     async fn encode_for_all_members(
         &self,
-        envelope: &mut Envelope,
+        envelope: &Envelope,
         deadline: Instant,
     ) -> Result<EncodedCommand, ProposeError> {
         match self.encode_for_active_version(envelope) {
@@ -110,10 +104,9 @@ impl ReplicaInner {
 
     fn encode_for_active_version(
         &self,
-        envelope: &mut Envelope,
+        envelope: &Envelope,
     ) -> Result<EncodedCommand, ProposeError> {
         let active = self.applied.version();
-        envelope.command.fit(active);
         let command = encode_within_size_limit(envelope)?;
         let flags = matches!(envelope.command, Command::ActivateVersion { .. });
         if command.version() > active && !flags {

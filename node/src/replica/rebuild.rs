@@ -12,7 +12,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use allocator::State;
-use allocator::command::{Command, Envelope};
+use ipam_types::command::{Command, Envelope};
 use raft_store::backup::{Backup, BackupStream};
 use raft_store::codec::VoteRecord;
 use raft_store::types::SnapshotMeta;
@@ -32,10 +32,6 @@ use crate::peers::{PeerHandlerFuture, PeerLink, PeerTarget, SnapshotSink, probe_
 const STATE_SEND_TIMEOUT: Duration = Duration::from_mins(10);
 /// The timeout for a node to confirm that its rebuild has started.
 const REBUILD_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-/// The first peer protocol version in which a node can send its state to rebuild a peer's state.
-const STATE_SEND_PROTOCOL_MIN: u16 = 2;
-/// The first peer protocol version in which a node whose log has diverged can be rebuilt.
-const DIVERGED_REBUILD_PROTOCOL_MIN: u16 = 3;
 
 impl ReplicaInner {
     /// Starts rebuilding a member's state, and returns the progress.
@@ -65,7 +61,7 @@ impl ReplicaInner {
             address: member.peer_address.clone(),
             reason,
         };
-        self.require_peer_protocol_version(node, STATE_SEND_PROTOCOL_MIN)
+        self.require_member_answers(node)
             .await
             .map_err(unreachable)?;
         if dry_run {
@@ -87,16 +83,13 @@ impl ReplicaInner {
         }
     }
 
-    /// Fails, with the reason, unless member `node` answers and supports the peer protocol version `protocol`.
-    async fn require_peer_protocol_version(&self, node: u64, protocol: u16) -> Result<(), String> {
+    /// Fails, with the reason, unless member `node` answers.
+    async fn require_member_answers(&self, node: u64) -> Result<(), String> {
         let status = self.consensus.status();
         let member = status.members.all.get(&node);
         let member = member.ok_or_else(|| format!("node {node} is not known as a member"))?;
         match probe_member(self.peers.net().as_ref(), self.local.as_ref(), node, member).await {
-            Ok(welcome) if welcome.info.protocol_max >= protocol => Ok(()),
-            Ok(_) => Err(format!(
-                "node {node} runs an older version that does not support this; upgrade it first"
-            )),
+            Ok(_) => Ok(()),
             Err(error) => Err(format!("node {node} does not answer: {error}")),
         }
     }
@@ -143,12 +136,7 @@ impl ReplicaInner {
     async fn fetch_leader_state(&self) -> Result<(), String> {
         let (leader, link, request) = self.prepare_state_request()?;
         let generation = self.applied.read(State::generation);
-        let protocol = if request == Request::StateSend {
-            STATE_SEND_PROTOCOL_MIN
-        } else {
-            DIVERGED_REBUILD_PROTOCOL_MIN
-        };
-        self.require_peer_protocol_version(leader, protocol).await?;
+        self.require_member_answers(leader).await?;
         *self.rebuild.0.lock() = StateRebuildStage::AwaitingState { generation };
         let sent = link
             .call(&request, Instant::now() + STATE_SEND_TIMEOUT)

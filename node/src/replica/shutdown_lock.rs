@@ -23,8 +23,6 @@ use crate::peers::handshake::LinkKind;
 use crate::peers::wire::{Reply, Request};
 use crate::peers::{PeerTarget, probe_member};
 
-/// The first peer protocol version that has the shutdown lock.
-pub(super) const SHUTDOWN_LOCK_PROTOCOL_MIN: u16 = 2;
 /// The pause before a stopping node asks the leader for the shutdown lock again.
 const SHUTDOWN_LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the leader may take to answer.
@@ -100,10 +98,6 @@ impl ReplicaInner {
             LeaderRoute::Local(_) => self.handle_shutdown_lock_request(me),
             LeaderRoute::NoLeader => Some("there is no leader to ask".to_owned()),
             LeaderRoute::Peer(leader, link) => {
-                let info = self.peers.peer_node_info(leader);
-                if info.is_some_and(|info| info.protocol_max < SHUTDOWN_LOCK_PROTOCOL_MIN) {
-                    return None;
-                }
                 match link
                     .call(
                         &Request::MayLeave,
@@ -184,14 +178,14 @@ impl ReplicaInner {
         let me = self.local.node_id();
         let others = status.members.all.iter().filter(|(id, _)| **id != me);
         let told = others.filter_map(|(id, member)| {
-            let info = self.peers.peer_node_info(*id)?;
+            self.peers.peer_node_info(*id)?;
             let target = PeerTarget {
                 node: *id,
                 instance: Some(member.instance),
                 address: member.peer_address.clone(),
             };
             let link = self.peers.get_or_create_link(&target, LinkKind::Calls);
-            (info.protocol_max >= SHUTDOWN_LOCK_PROTOCOL_MIN).then_some(async move {
+            Some(async move {
                 // Ignore a failure: a node that misses the announcement notices the stop a moment later.
                 drop(
                     link.call(

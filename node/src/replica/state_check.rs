@@ -30,8 +30,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const DIGEST_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a leader with a damaged state to transfer leadership.
 const LEADERSHIP_TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The first peer protocol version in which nodes can ask each other for state digests.
-const DIGEST_PROTOCOL_MIN: u16 = 2;
 
 /// The result of comparing this node's digest with the voters'.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -204,12 +202,9 @@ impl ReplicaInner {
         }
     }
 
-    /// A member's digest after an entry, if it supports digests and has applied that entry.
+    /// A member's digest after an entry, if it is connected and has applied that entry.
     async fn fetch_member_digest(&self, target: PeerTarget, index: u64) -> Option<u128> {
-        let info = self.peers.peer_node_info(target.node)?;
-        if info.protocol_max < DIGEST_PROTOCOL_MIN {
-            return None;
-        }
+        self.peers.peer_node_info(target.node)?;
         let link = self.peers.get_or_create_link(&target, LinkKind::Calls);
         let request = Request::DigestAfter { index };
         match link

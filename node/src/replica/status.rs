@@ -1,6 +1,6 @@
 //! The types in which a replica reports its health and its view of the cluster.
 
-use allocator::answer::Answer;
+use ipam_types::answer::Answer;
 
 /// The answer to a command.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,8 +9,6 @@ use super::{MemberError, ReplicaInner};
 use crate::consensus::route::LeaderRoute;
 use crate::peers::wire::{Reply, Request};
 
-/// The first peer protocol version in which a node can ask the leader to transfer leadership to a chosen voter.
-const LEADER_TRANSFER_PROTOCOL_MIN: u16 = 2;
 /// How often to check whether the chosen voter has become leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -39,13 +37,7 @@ impl ReplicaInner {
         let reply = match self.router.route() {
             LeaderRoute::NoLeader => return Err(MemberError::NoLeader),
             LeaderRoute::Local(_) => self.handle_leadership_transfer(node).await,
-            LeaderRoute::Peer(leader, link) => {
-                let info = self.peers.peer_node_info(leader);
-                if info.is_some_and(|info| info.protocol_max < LEADER_TRANSFER_PROTOCOL_MIN) {
-                    return Err(refused(
-                        "the leader runs an older version that cannot transfer leadership; stop it, and another node is elected",
-                    ));
-                }
+            LeaderRoute::Peer(_, link) => {
                 let asked = link.call(&Request::Lead { node }, deadline).await;
                 asked.map_err(|_| MemberError::OutcomeUnknown)?
             }

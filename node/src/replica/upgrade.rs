@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use allocator::answer::Rejection;
-use allocator::command::{Command, Envelope};
 use allocator::rules;
 use futures::future::join_all;
+use ipam_types::answer::Rejection;
+use ipam_types::command::{Command, Envelope};
 use tokio::time::Instant;
 
 use super::{Consistency, ProposeError, ReadError, ReplicaInner, UpgradeError};

@@ -1,7 +1,5 @@
 //! Compares the wall time in the replicated state with the hosts' clocks, and warns if it is ahead.
 
-use allocator::command::Command;
-
 use super::{Replica, ReplicaInner};
 
 /// The node warns if the wall time in the replicated state is more than this far ahead of the hosts' clocks.
@@ -32,22 +30,17 @@ impl ReplicaInner {
     }
 
     pub(super) fn state_time_warning(&self) -> Option<String> {
-        time_ahead_warning(self.state_time_ahead_ms()?, self.applied.version())
+        time_ahead_warning(self.state_time_ahead_ms()?)
     }
 }
 
 /// Returns a warning with the remedy if `ahead_ms`, by which the state's wall time is ahead of the hosts' clocks, is
 /// more than a minute.
-pub(crate) fn time_ahead_warning(ahead_ms: u64, version: u32) -> Option<String> {
-    let upgrade = if version < Command::TimeCorrect.since() {
-        "`ipamctl cluster upgrade` and then "
-    } else {
-        ""
-    };
+pub(crate) fn time_ahead_warning(ahead_ms: u64) -> Option<String> {
     (ahead_ms > STATE_TIME_AHEAD_WARN_MS).then(|| {
         format!(
             "the cluster's time is {} s ahead of the hosts' clocks. If the clocks are wrong, correct them. If they are right, \
-             recent events carry the wrong date: run {upgrade}`ipamctl cluster correct-time`",
+             recent events carry the wrong date: run `ipamctl cluster correct-time`",
             ahead_ms / 1_000
         )
     })

@@ -108,17 +108,17 @@ def test_five_thousand_subnets(cluster, visit):
 
     def step(what, route, first_name):
         with timed(what):
-            navigate(page, f"wide/subnets?{route}")
+            navigate(page, f"wide/{route}")
             page.wait_for_function(FIRST_NAME_IS, arg=first_name)
 
-    step("first view", "sort=name", "net-0")
-    step("sort", "sort=-name&show=subnets", "net-4999")
-    step("filter", "text=net-4321", "net-4321")
-    step("last page", "sort=name&page=4950", "net-4950")
+    step("first view", "subnets?sort=name", "net-0")
+    step("sort", "subnets?sort=-name&show=subnets", "net-4999")
+    step("filter", "subnets?text=net-4321", "net-4321")
+    step("last page", "subnets?sort=name&page=4950", "net-4950")
     with timed("download"), page.expect_download():
         press(page, "Export")
         page.get_by_role("menuitem", name="Subnets (CSV)").click()
-    step("800 hosts of a site", "tab=hosts&site=site-1", "host-800")
-    step("20,000 hosts", "tab=hosts", "host-0")
-    step("sort hosts", "tab=hosts&sort=-name", "host-19999")
-    step("filter hosts", "tab=hosts&text=host-12345", "host-12345")
+    step("800 hosts of a site", "hosts?site=site-1", "host-800")
+    step("20,000 hosts", "hosts", "host-0")
+    step("sort hosts", "hosts?sort=-name", "host-19999")
+    step("filter hosts", "hosts?text=host-12345", "host-12345")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from cluster import Cluster
-from playwright.sync_api import Locator, Page, Route, expect
+from playwright.sync_api import Locator, Page, expect
 from steps import fill, follow, navigate, press, search, selection
 from test_forms import choose
 
@@ -159,19 +159,6 @@ def test_an_edit_neither_shows_nor_drops_the_label_of_the_vlan(console: Console)
     expect(console.dialog).to_contain_text('Enter vlan in the field "VLAN"')
     fill(console.dialog, Labels="")
     console.submit("Save")
-    assert console.read("lab")["labels"] == {"vlan": "10"}
-
-
-def test_the_form_needs_no_vlan_field_during_an_upgrade(console: Console) -> None:
-    def refuse_the_fields(route: Route) -> None:
-        if any(key.startswith("vlan") for key in route.request.post_data_json or {}):
-            route.fulfill(status=409, json={"status": 409, "code": "version_refused", "detail": "Not yet."})
-        else:
-            route.fallback()
-
-    console.page.route("**/v1/tenants/*/pools*", refuse_the_fields)
-    console.add("site", Name="berlin", Network="10.1.0.0/16")
-    console.add("subnet", "berlin", Name="lab", VLAN="10")
     assert console.read("lab")["labels"] == {"vlan": "10"}
 
 

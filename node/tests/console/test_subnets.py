@@ -153,7 +153,7 @@ def test_a_long_list_of_hosts_is_read_again_on_demand(visit, cluster, tenant):
     # Each CIDR of a site takes a request, as a thousand hosts do.
     create(cluster, tenant, "pools", name="wide", cidrs=[f"10.{number}.0.0/24" for number in range(1, 7)])
     create(cluster, tenant, "claims", name="first", pool="wide")
-    page = visit(f"{tenant}/subnets?tab=hosts&site=wide", "viewer")
+    page = visit(f"{tenant}/hosts?site=wide", "viewer")
     expect(column(page, "Name")).to_have_text(["first"])
     create(cluster, tenant, "claims", name="second", pool="wide")
     press(page, "Show latest changes")

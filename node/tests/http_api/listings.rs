@@ -1,6 +1,6 @@
 //! HTTP tests of listings whose objects change between two pages.
 
-use allocator::plan::SPACE_MOVES_MAX;
+use ipam_types::plan::SPACE_MOVES_MAX;
 use serde_json::{Value, json};
 
 use crate::harness::{JSON_HEADERS, TestNode};

@@ -15,7 +15,6 @@ import { namesake, poolOf } from "../state/dual-stack.js";
 import { ancestors, descendants, pools } from "../state/pools.js";
 import { currentRoute, go, poolHref } from "../state/route.js";
 import { hasRole, limitedRoles } from "../state/session.js";
-import { hasVlanField } from "../state/vlans.js";
 import { toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
 import { NAME } from "./fields.js";
@@ -76,7 +75,7 @@ export function addSubnet(tenant, parent, cidr) {
 async function addPool(tenant, holds, opened, cidr) {
   if (isOpening) return;
   isOpening = true;
-  const hasDomains = hasRole("operator", tenant) && (await hasVlanField(tenant));
+  const hasDomains = hasRole("operator", tenant);
   isOpening = false;
   if (pools.tenant !== tenant) return;
   /** @type {Values} */

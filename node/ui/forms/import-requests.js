@@ -15,7 +15,6 @@ import { creationOrder } from "../sheet/vlans.js";
 import { decode, get, isTemporary, list, open, problemOf, tenantPath } from "../state/api.js";
 import { POOLS_MAX } from "../state/pools.js";
 import { hasRole } from "../state/session.js";
-import { hasVlanField } from "../state/vlans.js";
 import { refusal } from "./form.js";
 import { explain } from "./rows.js";
 
@@ -40,7 +39,7 @@ export async function readTenant(tenant) {
   const { items, nextPageToken } = await list(tenantPath(tenant, "pools"), {}, POOLS_MAX);
   if (nextPageToken) throw refusal("", `The tenant has more than ${count(POOLS_MAX)} sites and subnets. Use ipamctl import.`);
   const isLimited = !hasRole("operator", tenant);
-  return { pools: items, isLimited, hasVlanField: await hasVlanField(tenant), findFree: findFree.bind(undefined, tenant) };
+  return { pools: items, isLimited, findFree: findFree.bind(undefined, tenant) };
 }
 
 /**

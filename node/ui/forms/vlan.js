@@ -12,11 +12,10 @@ import { ownVlan, previewDomain } from "../lib/vlan-domain.js";
 import { tenantPath } from "../state/api.js";
 import { descendants, loadPools, parentOf, pools } from "../state/pools.js";
 import { hasRole } from "../state/session.js";
-import { hasVlanField } from "../state/vlans.js";
 import { button, toast } from "../widgets/parts.js";
 import { ipamctl } from "./command.js";
 import { openDialog, refusal } from "./form.js";
-import { mapFlags, settingFields, settingsEdit } from "./settings.js";
+import { settingFields, settingsEdit } from "./settings.js";
 
 const LISTED_MAX = 20;
 const NO_DOMAIN = "no_vlan_domain";
@@ -80,7 +79,7 @@ export function vlanField(pool) {
  * @param {Pool} [pool] Absent for a new pool.
  * @param {Pool} [parent]
  */
-export async function editVlan({ body, flags }, text, pool, parent) {
+export function editVlan({ body, flags }, text, pool, parent) {
   const { value, problem } = parseVlan(text);
   if (problem) throw refusal("vlan", problem);
   const domain = ("vlanDomain" in body ? body.vlanDomain : pool?.vlanDomain) ?? parent?.status.vlanDomain;
@@ -89,16 +88,8 @@ export async function editVlan({ body, flags }, text, pool, parent) {
     throw parent
       ? refusal("vlan", `${parent.name} has no VLAN domain in which to find a free VLAN.`, NO_DOMAIN)
       : refusal("vlanDomain", "Enter the domain in which to find a free VLAN.");
-  if (domain || (value && typeof value !== "number") || (await hasVlanField(pools.tenant))) {
-    body.vlan = value ?? null;
-    flags.vlan = value ? vlanText(value) : "none";
-    return;
-  }
-  // Before state version 7, only a label or a parameter can hold the VLAN.
-  for (const flag of pool?.parameters?.vlan ? ["label", "parameter"] : ["label"]) {
-    body[`${flag}s`] = { ...body[`${flag}s`], vlan: value?.toString() ?? null };
-    Object.assign(flags, mapFlags(flag, body[`${flag}s`]));
-  }
+  body.vlan = value ?? null;
+  flags.vlan = value ? vlanText(value) : "none";
 }
 
 /**

@@ -127,7 +127,6 @@
  * @typedef {object} Tenant
  * @property {Pool[]} pools
  * @property {Pool} [pool] The pool on whose page the import began.
- * @property {boolean} hasVlanField Whether pools have the field `vlan`. False at state version 6.
  * @property {boolean} [isLimited] True if the user's role is limited to pools, and so cannot create a VLAN domain.
  * @property {(pool: string, taken: Prefix[], lengths: number[]) => Promise<(Prefix | string)[]>} findFree Asks the node for
  *   blocks of an existing pool. A string is a refusal.

@@ -27,8 +27,7 @@ export function assignVlans(added, networks, existing, options) {
     row.body.vlan = value;
     if (typeof value === "number") row.body.labels.vlan = entry.settings.vlan;
     else delete row.body.labels.vlan;
-    if (options.hasVlanField) setDomain(network, entry, row, options);
-    else useLabel(network, entry, row);
+    setDomain(network, entry, row, options);
   }
   shareVlans(
     rows.map(({ row }) => row),
@@ -104,24 +103,6 @@ function setDomain(network, { name, settings }, { body }, { isLimited, addsSiteD
   if (String(body.vlanRanges) === String(parent?.vlanRanges)) body.vlanRanges = undefined;
   network.vlanDomain = body.vlanDomain ?? parent?.vlanDomain;
   network.vlanRanges = body.vlanRanges ?? parent?.vlanRanges;
-}
-
-/**
- * Stores a new pool's VLAN as a label, because pools have no field `vlan` before state version 7.
- * @type {(network: Network, entry: Entry, row: Row) => void}
- */
-function useLabel(network, { settings }, row) {
-  const { body } = row;
-  if (settings["vlan-domain"] || settings["vlan-ranges"] || (body.vlan && typeof body.vlan !== "number"))
-    settle(row, "unclear", "Until the cluster's upgrade is finished, a VLAN is a number, and has no domain or ranges.");
-  else if (body.vlan) {
-    network.vlan = body.vlan;
-    body.labels.vlan = String(body.vlan);
-    const inherited = lineageOf(network).find(({ pool }) => pool)?.pool?.status.parameters;
-    // Override an inherited parameter `vlan`, or the pool's hosts would be configured with the parent's VLAN.
-    if (inherited?.vlan) body.parameters = { ...inherited, vlan: body.labels.vlan };
-  }
-  body.vlan = undefined;
 }
 
 /** @param {string[]} ranges */

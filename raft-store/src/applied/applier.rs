@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use allocator::answer::{Answer, Outcome};
-use allocator::command::{Command, Entry, Position};
 use allocator::planted_bugs::{Bug, planted};
+use ipam_types::answer::{Answer, Outcome};
+use ipam_types::command::{Command, Entry, Position};
 use openraft::EntryPayload;
 use parking_lot::RwLockWriteGuard;
 use thiserror::Error;

@@ -18,9 +18,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use allocator::State;
-use allocator::answer::Answer;
-use allocator::command::Envelope;
 use allocator::snapshot::Snapshot;
+use ipam_types::answer::Answer;
+use ipam_types::command::Envelope;
 use parking_lot::{RwLock, RwLockWriteGuard};
 use tokio::sync::watch;
 

@@ -18,7 +18,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use allocator::State;
-use allocator::recovery::Completeness;
+use ipam_types::recovery::Completeness;
 
 use crate::applied::LoadedState;
 use crate::env::{File, Fs};

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::cell::Cell;
 
-use allocator::command::{Entry, Envelope, Stamp};
 use bytes::Bytes;
+use ipam_types::command::{Entry, Envelope, Stamp};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -132,8 +132,8 @@ pub(super) fn oldest_entry_version(envelope: &Envelope) -> u8 {
 
 #[cfg(test)]
 mod tests {
-    use allocator::command::{ClaimSpec, Command, PoolRef};
-    use allocator::name::Name;
+    use ipam_types::command::{ClaimSpec, Command, PoolRef};
+    use ipam_types::name::Name;
     use proptest::prelude::*;
 
     use super::*;

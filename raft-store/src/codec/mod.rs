@@ -5,7 +5,7 @@
 //!
 //! Invariants:
 //! 1. The encoding of an existing schema version never changes. A change needs a new version: its new fields are marked
-//!    ([`allocator::versioned`]), and new enum variants go after the old ones.
+//!    ([`ipam_types::versioned`]), and new enum variants go after the old ones.
 //! 2. A record is written in the oldest version that can represent it, so older binaries can read any record that uses
 //!    no new feature.
 //! 3. Every record that can be encoded can be decoded: [`Record::SIZE_MAX`] is the only limit of both directions.
@@ -21,8 +21,8 @@ mod records;
 
 use std::cell::Cell;
 
-use allocator::versioned::{Seed, Written};
 use bincode::enc::write::Writer;
+use ipam_types::versioned::{Seed, Written};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
@@ -295,7 +295,7 @@ mod tests {
     struct V2Record {
         first: u32,
         parts: Vec<V2RecordPart>,
-        #[serde(with = "allocator::versioned::v2")]
+        #[serde(with = "ipam_types::versioned::v2")]
         added: Vec<u16>,
         last: Option<bool>,
     }
@@ -304,7 +304,7 @@ mod tests {
     enum V2RecordPart {
         Named {
             name: String,
-            #[serde(with = "allocator::versioned::v2")]
+            #[serde(with = "ipam_types::versioned::v2")]
             added: Option<String>,
         },
         Listed(BTreeMap<u8, String>),
@@ -374,7 +374,7 @@ mod tests {
 
     #[test]
     fn field_of_a_version_with_two_digits_is_versioned() {
-        /// A field of version 10 that is set, as `allocator::versioned` marks it.
+        /// A field of version 10 that is set, as `ipam_types::versioned` marks it.
         #[derive(Debug, PartialEq, Serialize, Deserialize)]
         #[serde(rename = "+10")]
         struct V10Record(Option<u8>);
@@ -391,7 +391,7 @@ mod tests {
 
     #[test]
     fn records_match_their_golden_bytes() {
-        crate::codec::golden::check_golden_file::<allocator::command::Entry>();
+        crate::codec::golden::check_golden_file::<ipam_types::command::Entry>();
         crate::codec::golden::check_golden_file::<EntryRecord>();
         crate::codec::golden::check_golden_file::<VoteRecord>();
         crate::codec::golden::check_golden_file::<SnapshotMetaRecord>();

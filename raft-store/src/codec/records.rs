@@ -27,7 +27,7 @@ pub const STATE_VERSION: u8 = {
 /// Maximum size of an encoded entry: one command of 1.25 MiB plus overhead.
 const ENTRY_SIZE_MAX: usize = 2 << 20;
 
-impl Record for allocator::command::Entry {
+impl Record for ipam_types::command::Entry {
     const VERSION: u8 = STATE_VERSION;
     const SIZE_MAX: usize = ENTRY_SIZE_MAX;
 
@@ -45,7 +45,7 @@ impl Payload {
     ///
     /// # Errors
     /// The entry exceeds the maximum size.
-    pub fn encode(entry: &allocator::command::Entry) -> Result<Self, EncodeError> {
+    pub fn encode(entry: &ipam_types::command::Entry) -> Result<Self, EncodeError> {
         Ok(Self::from_bytes(encode(entry)?.into()))
     }
 
@@ -55,7 +55,7 @@ impl Payload {
     /// # Errors
     /// The entry exceeds the maximum size.
     pub fn join(
-        stamp: &allocator::command::Stamp,
+        stamp: &ipam_types::command::Stamp,
         commands: &[EncodedCommand],
     ) -> Result<Self, EncodeError> {
         Ok(Self::from_bytes(
@@ -67,7 +67,7 @@ impl Payload {
     ///
     /// # Errors
     /// The bytes are not an entry of a version that this binary knows.
-    pub fn decode(&self) -> Result<allocator::command::Entry, DecodeError> {
+    pub fn decode(&self) -> Result<ipam_types::command::Entry, DecodeError> {
         decode(self.bytes())
     }
 }

@@ -9,8 +9,8 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use allocator::recovery::Completeness;
 use allocator::snapshot::{Page, PageKey};
+use ipam_types::recovery::Completeness;
 use serde::{Deserialize, Serialize};
 
 use super::{SnapshotError, SnapshotFile};
@@ -57,7 +57,7 @@ pub(super) struct HeaderRecord {
     pub(super) digest: u128,
     /// Up to what time the state has every acknowledged write. `None` unless the file is a backup that was made from a
     /// continuous backup.
-    #[serde(with = "allocator::versioned::v7")]
+    #[serde(with = "ipam_types::versioned::v7")]
     pub(super) completeness: Option<Completeness>,
 }
 

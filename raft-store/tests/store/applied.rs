@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use allocator::command::{ClaimSpec, Command, PoolCidr, PoolRef, PoolSource, PoolSpec};
-use allocator::name::Name;
 use futures::FutureExt;
+use ipam_types::command::{ClaimSpec, Command, PoolCidr, PoolRef, PoolSource, PoolSpec};
+use ipam_types::name::Name;
 use openraft::EntryPayload;
 use openraft::storage::RaftStateMachine;
 use raft_store::DigestAnswer;
@@ -254,7 +254,7 @@ fn results_are_kept_only_for_entries_proposed_since_startup() {
             ])
             .await;
         let applied = applied.expect("they can be applied");
-        let done = Ok(allocator::answer::Outcome::Done);
+        let done = Ok(ipam_types::answer::Outcome::Done);
         assert_eq!(applied[0].answers[0].result, done);
         assert_ne!(applied[1].answers[0].result, done);
     });

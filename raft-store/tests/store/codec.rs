@@ -4,8 +4,8 @@ use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
-use allocator::command::Entry;
 use expect_test::{Expect, expect};
+use ipam_types::command::Entry;
 use openraft::EntryPayload;
 use raft_store::codec::{
     self, DecodeError, EncodeError, EntryRecord, Record, SnapshotMetaRecord, VoteRecord,

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use allocator::command::Command;
-use allocator::name::Name;
-use allocator::recovery::{HOST_DETAILS_MAX, HostDetails, RecoveryReport};
 use allocator::rules::{self, VersionedRule};
+use ipam_types::command::Command;
+use ipam_types::name::Name;
+use ipam_types::recovery::{HOST_DETAILS_MAX, HostDetails, RecoveryReport};
 use raft_store::backup::{Backup, BackupStream};
 use raft_store::types::LogEntry;
 use raft_store::{Store, StoreOptions};

@@ -1,8 +1,8 @@
 //! Tests that the largest allowed network configuration of a pool survives the log, a checkpoint and a snapshot.
 
-use allocator::command::{ClaimSpec, Command, PoolCidr, PoolRef, PoolSource, PoolSpec};
-use allocator::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX, Labels, Name};
-use allocator::network_config::{
+use ipam_types::command::{ClaimSpec, Command, PoolCidr, PoolRef, PoolSource, PoolSpec};
+use ipam_types::name::{LABEL_KEY_BYTES_MAX, LABEL_VALUE_BYTES_MAX, Labels, Name};
+use ipam_types::network_config::{
     DNS_ENTRIES_MAX, DNS_OPTION_BYTES_MAX, DOMAIN_BYTES_MAX, Dns, NetworkConfig, PARAMETERS_MAX,
     ROUTES_MAX, Route,
 };

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use allocator::command::{Command, Entry, Envelope, Quota, Stamp, TenantSpec};
-use allocator::name::Name;
 use allocator::rules;
+use ipam_types::command::{Command, Entry, Envelope, Quota, Stamp, TenantSpec};
+use ipam_types::name::Name;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::{EntryPayload, RaftLogReader, RaftSnapshotBuilder};
 use raft_store::checkpoint::MemoryBackend;

@@ -11,7 +11,8 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 
-use crate::manager_keys;
+use ipam_types::manager_keys;
+
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{
     Allocation, AllocationId, Claim, GracePeriod, Holder, Lease, Lifecycle, PackedLabels, PoolId,

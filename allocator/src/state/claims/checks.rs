@@ -3,7 +3,8 @@
 use alloc::format;
 use alloc::string::String;
 
-use crate::manager_keys;
+use ipam_types::manager_keys;
+
 use crate::record::PoolId;
 use crate::state::class_rules::claims::lifecycle_limits;
 use crate::state::managers::check_manager_agrees;

@@ -5,7 +5,8 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::manager_keys;
+use ipam_types::manager_keys;
+
 use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::state::find::{
     claim_find, resolve_pool_reference, resolve_pools_for_block, tenant_find_or_reject,

@@ -14,7 +14,8 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 
-use crate::manager_keys;
+use ipam_types::manager_keys;
+
 use crate::record::{
     Allocation, AllocationId, Claim, Holder, Lifecycle, PreviousAllocationTimes, TenantId,
 };

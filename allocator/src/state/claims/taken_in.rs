@@ -11,7 +11,8 @@
 use alloc::vec::Vec;
 use core::iter;
 
-use crate::manager_keys;
+use ipam_types::manager_keys;
+
 use crate::record::{Allocation, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::find::{is_block_in_referenced_pool, pools_by_name_or_alias};

@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use crate::snapshot::{HashedPages, LoadError, LoadJob, Page, PageKey, Snapshot};
 use crate::types::{Answer, Entry, Envelope, Position, Rejection, Stamp};
 
-use super::commands::{command_apply, dry_run, entry_begin, entry_end, memory_refusal};
+use super::commands::{command_apply, dry_run, entry_begin, entry_end};
 use super::store::Store;
 use super::verify::statuses::verify_pool_statuses;
 use super::verify::{VerifyFailure, verify_snapshot, verify_store};
@@ -69,20 +69,6 @@ impl State {
     /// The exact result that the command would have now. Changes nothing.
     pub fn dry_run(&mut self, envelope: &Envelope) -> Answer {
         dry_run(&mut self.store, envelope)
-    }
-
-    /// Returns the rejection that a command, or one of its operations, would get during a memory alarm with this usage
-    /// and limit. Changes nothing.
-    ///
-    /// Before state version 4 the log has no memory budgets, so a node whose memory is full calls this before it
-    /// proposes a command.
-    pub fn memory_refusal(
-        &mut self,
-        envelope: &Envelope,
-        used_bytes: u64,
-        limit_bytes: u64,
-    ) -> Option<Rejection> {
-        memory_refusal(&mut self.store, envelope, used_bytes, limit_bytes)
     }
 
     /// Hash of the state: equal on all nodes that have applied the same entries.

@@ -5,7 +5,8 @@
 use alloc::string::String;
 use alloc::sync::Arc;
 
-use crate::manager_keys;
+use ipam_types::manager_keys;
+
 use crate::record::{
     Allocation, EndedAllocation, Event, Extras, Holder, Lifecycle, Pool, Replaced, seconds_to_ms,
 };

@@ -5,9 +5,9 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use ipam_types::manager_keys;
 use ipam_types::prefix_set::{coalesce_blocks, subnets};
 
-use crate::manager_keys;
 use crate::record::{MemoryFootprint, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::find::pool_find_or_reject;

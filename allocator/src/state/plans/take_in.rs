@@ -8,9 +8,9 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
+use ipam_types::manager_keys;
 use ipam_types::prefix_set::subtract_blocks;
 
-use crate::manager_keys;
 use crate::record::{AllocationId, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::find::tenant_name;

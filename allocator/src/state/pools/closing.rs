@@ -8,7 +8,8 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::manager_keys;
+use ipam_types::manager_keys;
+
 use crate::record::{Closure, Pool, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::find::pool_find_or_reject;

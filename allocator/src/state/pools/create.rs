@@ -8,8 +8,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem::take;
 
+use ipam_types::manager_keys;
+
 use crate::free::AddressSpan;
-use crate::manager_keys;
 use crate::record::{Closure, GatewayRolesByAddress, Pool, PoolId, TenantId};
 use crate::rules::VersionedRule;
 use crate::state::class_rules::offers::pool_classes_check;

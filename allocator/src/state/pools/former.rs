@@ -12,7 +12,8 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use crate::manager_keys;
+use ipam_types::manager_keys;
+
 use crate::record::{FormerDhcpRange, Pool, PoolId, seconds_to_ms};
 use crate::rules::VersionedRule;
 use crate::state::store::Store;

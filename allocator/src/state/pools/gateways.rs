@@ -8,7 +8,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use crate::manager_keys;
+use ipam_types::manager_keys;
+
 use crate::record::{GatewayRole, GatewayRolesByAddress, Holder, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::layout;

@@ -11,7 +11,7 @@ use crate::types::{
     PARAMETERS_MAX, ROUTES_MAX, Rejection, Route, SCOPE_MAX, mtu_min,
 };
 
-/// Checks a network configuration against the limits in [`crate::network_config`], for a pool of this family.
+/// Checks a network configuration against the limits in [`ipam_types::network_config`], for a pool of this family.
 pub(crate) fn check_network_config(
     network_config: &NetworkConfig,
     family: Family,

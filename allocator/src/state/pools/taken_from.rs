@@ -3,7 +3,8 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::manager_keys::TAKEN_FROM_ANNOTATION;
+use ipam_types::manager_keys::TAKEN_FROM_ANNOTATION;
+
 use crate::record::Pool;
 use crate::state::store::Store;
 use crate::state::store::index::gateways::pool_and_ancestors;

@@ -17,7 +17,7 @@ use super::list_everywhere::list_across_tenants;
 use super::pool_order::pools_after;
 
 /// The usage figures of one pool, for the metrics. The fields mean the same as in a
-/// [`PoolView`](crate::view::PoolView).
+/// [`PoolView`](ipam_types::view::PoolView).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoolLoad {
     /// The pool's tenant.

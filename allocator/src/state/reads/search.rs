@@ -323,7 +323,3 @@ pub struct Seen<'a> {
     pub(crate) first_block: Option<Prefix>,
     pub(crate) other_blocks: &'a [PoolBlock],
 }
-
-// An alias for the name in release 0.2.0, which programs that depend on `ipam-client` may still use.
-#[doc(hidden)]
-pub use SearchCursor as SearchPlace;

@@ -2,7 +2,8 @@
 
 use alloc::format;
 
-use crate::manager_keys;
+use ipam_types::manager_keys;
+
 use crate::rules::VersionedRule;
 use crate::state::store::Store;
 use crate::types::{Exclusion, ExclusionKind, FormerUse};

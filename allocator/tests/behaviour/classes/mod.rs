@@ -7,8 +7,8 @@ mod refusals;
 
 use std::assert_matches;
 
-use allocator::class::*;
 use allocator::state::RestoreOptions;
+use ipam_types::class::*;
 
 use crate::prelude::*;
 

@@ -12,7 +12,7 @@ mod world;
 use std::assert_matches;
 use std::collections::BTreeMap;
 
-use allocator::command::Strategy;
+use ipam_types::command::Strategy;
 use proptest::prelude::*;
 
 use crate::prelude::*;

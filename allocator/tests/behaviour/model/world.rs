@@ -399,7 +399,7 @@ impl ModelFixture {
             RandomOp::PodAdd { pod } => {
                 let mut spec = claim_request(&format!("pod{pod}"), "pool0", "");
                 spec.lifecycle.grace_seconds = Some(u32::from(pod % 3));
-                spec.node_block = Some(Box::new(allocator::command::NodeBlock {
+                spec.node_block = Some(Box::new(ipam_types::command::NodeBlock {
                     node: name(&format!("host{}", pod % 2)),
                     prefix_length: 31,
                     blocks_max: 2,

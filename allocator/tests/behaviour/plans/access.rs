@@ -1,6 +1,6 @@
 //! Nobody gains access through a change of the plan.
 
-use allocator::access::*;
+use ipam_types::access::*;
 
 use super::*;
 

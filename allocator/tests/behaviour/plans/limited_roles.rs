@@ -2,10 +2,10 @@
 
 use std::assert_matches;
 
-use allocator::access::{
+use ipam_types::access::{
     Bearer, CredentialSpec, Grant, PoolGrant, PresentedCredential, Role, TokenHash,
 };
-use allocator::vlan::{VlanChoice, VlanRange};
+use ipam_types::vlan::{VlanChoice, VlanRange};
 
 use super::*;
 
@@ -90,7 +90,7 @@ fn token_command(number: u8, role: Role, pools: &str) -> Command {
 }
 
 fn move_command(site: &Site, claim: &str, cidr: &str) -> Command {
-    Command::ClaimMove(Box::new(allocator::command::ClaimMove {
+    Command::ClaimMove(Box::new(ipam_types::command::ClaimMove {
         tenant: name(TENANT),
         name: name(claim),
         generation: site.harness.claim_view(claim).generation,
@@ -292,7 +292,7 @@ fn a_limited_operator_stays_within_its_vlan_ranges() {
     site.admin(pool_edit_command("web", vec![vlan(VlanChoice::Id(10))]));
     site.admin(child_pool_spec("part", "lab", "10.0.1.0/26"));
     let operator = site.token(1, Role::Operator, "lab");
-    let label = PoolChange::Labels(allocator::edit::LabelsChange {
+    let label = PoolChange::Labels(ipam_types::edit::LabelsChange {
         clear: false,
         entries: vec![("vlan".into(), Some("20".into()))],
     });

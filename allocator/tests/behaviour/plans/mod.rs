@@ -8,7 +8,7 @@ mod nesting;
 mod refusals;
 mod situations;
 
-pub(crate) use allocator::plan::*;
+pub(crate) use ipam_types::plan::*;
 
 use crate::prelude::*;
 

@@ -1,8 +1,8 @@
 //! Tests `api::diff` with random documents, against the patch parser and the state machine.
 
-use allocator::name::Name;
 use api::diff::{Document, Fields, is_automatic_exclusion, keep_automatic_exclusions};
 use api::requests::{ClaimCreate, ClassCreate, ClassPatch, PoolCreate, TenantCreate};
+use ipam_types::name::Name;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};

@@ -1,7 +1,7 @@
 //! Tests of JSON merge patches, applied to a real state machine.
 
-use allocator::name::Name;
 use api::requests::{PoolCreate, PoolPatch};
+use ipam_types::name::Name;
 use serde_json::{Value, json};
 
 use super::{ApiHarness, acme_tenant};

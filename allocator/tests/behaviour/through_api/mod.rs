@@ -15,8 +15,6 @@ mod statuses;
 mod vlans;
 
 use allocator::State;
-use allocator::command::{ClaimRelease, Command, Entry, Envelope, Position, Stamp};
-use allocator::name::Name;
 use allocator::rules;
 use api::problem::{Problem, Viewer};
 use api::reply::Reply;
@@ -24,6 +22,8 @@ use api::requests::{
     Batch, ClaimCreate, ClaimPatch, Naming, PoolCreate, PoolPatch, TenantCreate, TenantPatch,
 };
 use api::views;
+use ipam_types::command::{ClaimRelease, Command, Entry, Envelope, Position, Stamp};
+use ipam_types::name::Name;
 use serde_json::{Value, json};
 
 struct ApiHarness {

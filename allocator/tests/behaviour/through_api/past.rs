@@ -1,8 +1,8 @@
 //! The history after changes of the plan.
 
-use allocator::history::Moment;
-use allocator::name::Name;
 use api::views::ObjectChange;
+use ipam_types::history::Moment;
+use ipam_types::name::Name;
 use serde_json::json;
 
 use super::script::check;

@@ -1,10 +1,10 @@
 //! Tests of create, repeat and release requests, applied to a real state machine.
 
-use allocator::command::Command;
-use allocator::name::Name;
 use api::problem::{Problem, Viewer};
 use api::requests::{ClaimCreate, Naming, PoolCreate};
 use api::views;
+use ipam_types::command::Command;
+use ipam_types::name::Name;
 use serde_json::{Value, json};
 
 use super::{ApiHarness, acme_tenant};

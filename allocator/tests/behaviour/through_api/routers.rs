@@ -156,7 +156,7 @@ fn routers_and_hosts_in_ranges_need_an_operator() {
         ] {
             assert_eq!(
                 command.permission(),
-                Some(allocator::access::Permission::Manage),
+                Some(ipam_types::access::Permission::Manage),
                 "{command:?}"
             );
         }

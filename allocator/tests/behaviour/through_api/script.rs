@@ -4,13 +4,13 @@
 //! after `!`. Without a status, the request must succeed. A request on a claim or block gets its current generation.
 
 use allocator::State;
-use allocator::command::Command;
-use allocator::name::Name;
-use allocator::prefix::Prefix;
 use allocator::rules;
 use allocator::state::RestoreOptions;
 use api::problem::Viewer;
 use api::{requests as parse, views};
+use ipam_types::command::Command;
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 use serde_json::{Value, json};
 
 use super::ApiHarness;
@@ -150,7 +150,7 @@ impl ApiHarness {
             "claim-move" => parse::ClaimMove::parse(body, &tenant, &name),
             "claim-rename" => parse::ClaimRename::parse(body, &tenant, &name),
             "grow" => parse::ClaimGrow::parse(body, &tenant, &name),
-            "release" => Ok(Command::ClaimRelease(allocator::command::ClaimRelease {
+            "release" => Ok(Command::ClaimRelease(ipam_types::command::ClaimRelease {
                 tenant,
                 name,
                 generation: None,

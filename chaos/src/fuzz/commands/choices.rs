@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use allocator::prefix::{Address, Family, Prefix};
+use ipam_types::prefix::{Address, Family, Prefix};
 
 /// Random choices of one byte each. Once the input is exhausted, all are 0.
 #[derive(Clone)]

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::State;
-use allocator::answer::{Answer, Outcome};
-use allocator::command::{Command, Operation, Placement};
-use allocator::edit::PoolChange;
-use allocator::name::Name;
-use allocator::prefix::{Address, Prefix};
-use allocator::view::{ClaimView, Phase, PoolView};
+use ipam_types::answer::{Answer, Outcome};
+use ipam_types::command::{Command, Operation, Placement};
+use ipam_types::edit::PoolChange;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix};
+use ipam_types::view::{ClaimView, Phase, PoolView};
 
 use super::network_requests::pool_gateways;
 use super::requests::{GUEST_TENANT, OWNER_TENANT, list_tenant_pools};

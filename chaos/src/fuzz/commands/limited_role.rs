@@ -8,17 +8,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use allocator::State;
-use allocator::access::{
+use allocator::rules;
+use ipam_types::access::{
     Bearer, CredentialKind, CredentialSpec, Grant, PoolGrant, PresentedCredential, Role, TokenHash,
 };
-use allocator::answer::Rejection;
-use allocator::command::{ClaimRelease, ClaimSpec, Command, Envelope, PoolRef, PoolSource};
-use allocator::filter::AllocationFilter;
-use allocator::name::Name;
-use allocator::plan::PlanAction;
-use allocator::prefix::Family;
-use allocator::rules;
-use allocator::view::PoolView;
+use ipam_types::answer::Rejection;
+use ipam_types::command::{ClaimRelease, ClaimSpec, Command, Envelope, PoolRef, PoolSource};
+use ipam_types::filter::AllocationFilter;
+use ipam_types::name::Name;
+use ipam_types::plan::PlanAction;
+use ipam_types::prefix::Family;
+use ipam_types::view::PoolView;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use allocator::State;
-use allocator::answer::Rejection;
-use allocator::filter::{AllocationFilter, ClaimFilter, PoolFilter, TenantFilter, TenantKey};
-use allocator::history::{HistoryFilter, HoldingView};
-use allocator::name::{Name, Owner};
-use allocator::prefix::{Address, Prefix};
 use allocator::search::{SearchCursor, Searched};
-use allocator::view::{AllocationView, ClaimView, Page, Phase, PoolView, Purpose};
+use ipam_types::answer::Rejection;
+use ipam_types::filter::{AllocationFilter, ClaimFilter, PoolFilter, TenantFilter, TenantKey};
+use ipam_types::history::{HistoryFilter, HoldingView};
+use ipam_types::name::{Name, Owner};
+use ipam_types::prefix::{Address, Prefix};
+use ipam_types::view::{AllocationView, ClaimView, Page, Phase, PoolView, Purpose};
 
 /// The number of items on a page. It is small, so that lists continue from many keys.
 const PAGE_ITEM_COUNT: usize = 3;

@@ -26,8 +26,8 @@ mod vlans;
 use std::collections::BTreeSet;
 
 use allocator::State;
-use allocator::command::Command;
 use allocator::rules;
+use ipam_types::command::Command;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 

@@ -9,11 +9,11 @@
 use std::collections::BTreeMap;
 
 use allocator::State;
-use allocator::command::{Command, FormerUse, Operation, Placement, Range};
-use allocator::edit::PoolChange;
-use allocator::filter::ClaimFilter;
-use allocator::prefix::{Address, Prefix};
-use allocator::view::{ClaimView, PoolView};
+use ipam_types::command::{Command, FormerUse, Operation, Placement, Range};
+use ipam_types::edit::PoolChange;
+use ipam_types::filter::ClaimFilter;
+use ipam_types::prefix::{Address, Prefix};
+use ipam_types::view::{ClaimView, PoolView};
 
 use super::gateway_checker::is_single_address_pool;
 use super::network_requests::pool_gateways;

@@ -1,9 +1,9 @@
 //! Draws the requests about DHCP ranges, next hops, routers and managers, and those with text that looks like a mark.
 
-use allocator::command::{FormerUse, Manager, Range};
-use allocator::manager_keys;
-use allocator::prefix::{Address, Prefix};
-use allocator::view::{ClaimView, PoolView};
+use ipam_types::command::{FormerUse, Manager, Range};
+use ipam_types::manager_keys;
+use ipam_types::prefix::{Address, Prefix};
+use ipam_types::view::{ClaimView, PoolView};
 use serde_json::{Value, json};
 
 use super::choices::FuzzChoices;

@@ -1,18 +1,18 @@
 //! Draws the commands that `requests` does not: those of nodes and administrators, and those that need a revision or generation.
 
 use allocator::State;
-use allocator::access::{Bearer, CredentialKind, CredentialSpec, Grant, Role, TokenHash};
-use allocator::cascade::PoolCascade;
-use allocator::command::{AllocationReclaim, Command, Operation};
-use allocator::edit::{TenantChange, TenantEdit};
-use allocator::filter::AllocationFilter;
-use allocator::name::{Name, Owner};
-use allocator::owners::{OwnedBefore, OwnerHoldings, OwnerMatch, OwnerRelease};
-use allocator::prefix::Prefix;
-use allocator::reconcile::{Live, Reconcile, Scope};
-use allocator::recovery::{HostDetails, RecoveryReport};
-use allocator::settings::{SettingChange, SettingsEdit};
-use allocator::view::{Phase, ReservedAs};
+use ipam_types::access::{Bearer, CredentialKind, CredentialSpec, Grant, Role, TokenHash};
+use ipam_types::cascade::PoolCascade;
+use ipam_types::command::{AllocationReclaim, Command, Operation};
+use ipam_types::edit::{TenantChange, TenantEdit};
+use ipam_types::filter::AllocationFilter;
+use ipam_types::name::{Name, Owner};
+use ipam_types::owners::{OwnedBefore, OwnerHoldings, OwnerMatch, OwnerRelease};
+use ipam_types::prefix::Prefix;
+use ipam_types::reconcile::{Live, Reconcile, Scope};
+use ipam_types::recovery::{HostDetails, RecoveryReport};
+use ipam_types::settings::{SettingChange, SettingsEdit};
+use ipam_types::view::{Phase, ReservedAs};
 
 use super::choices::FuzzChoices;
 use super::requests::{self, GUEST_TENANT, OWNER_TENANT, list_tenant_pools, parse_name};

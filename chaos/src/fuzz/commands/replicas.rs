@@ -1,10 +1,10 @@
 //! Two replicas of the state machine, which must agree with each other and with a dry run on every command.
 
 use allocator::State;
-use allocator::access::{Bearer, PresentedCredential, TokenHash};
-use allocator::answer::Answer;
-use allocator::command::{Command, Entry, Envelope, Position, Stamp};
 use allocator::state::RestoreOptions;
+use ipam_types::access::{Bearer, PresentedCredential, TokenHash};
+use ipam_types::answer::Answer;
+use ipam_types::command::{Command, Entry, Envelope, Position, Stamp};
 
 use super::node_commands::ADMIN_TOKEN;
 

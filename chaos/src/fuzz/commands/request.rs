@@ -1,8 +1,8 @@
 //! An HTTP request of a history, and the command that a node would make of it.
 
-use allocator::command::{self, Command};
-use allocator::name::Name;
 use api::requests as parse;
+use ipam_types::command::{self, Command};
+use ipam_types::name::Name;
 use serde_json::Value;
 
 /// The method, path and body of a request.

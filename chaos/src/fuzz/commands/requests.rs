@@ -1,12 +1,12 @@
 //! Draws the requests of two tenants for pools, classes and claims. It reads the state, so that most of them are accepted.
 
 use allocator::State;
-use allocator::command::Manager;
-use allocator::filter::{ClaimFilter, PoolFilter};
-use allocator::name::Name;
-use allocator::prefix::Prefix;
+use ipam_types::command::Manager;
+use ipam_types::filter::{ClaimFilter, PoolFilter};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
 
-use allocator::view::{ClaimView, PoolView};
+use ipam_types::view::{ClaimView, PoolView};
 use serde_json::{Value, json};
 
 use super::choices::FuzzChoices;
@@ -332,8 +332,8 @@ impl RequestGenerator<'_, '_> {
         let choices = &mut *self.choices;
         let other = choices.one_of(pools).unwrap_or(pool);
         let parent = |pool: &PoolView| match &pool.spec.source {
-            allocator::command::PoolSource::Child { parent, .. } => Some(parent.name.clone()),
-            allocator::command::PoolSource::Root { .. } => None,
+            ipam_types::command::PoolSource::Child { parent, .. } => Some(parent.name.clone()),
+            ipam_types::command::PoolSource::Root { .. } => None,
         };
         let (verb, body) = match choices.below(12) {
             0 => (

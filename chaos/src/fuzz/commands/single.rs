@@ -1,8 +1,8 @@
 //! Draws single commands of any kind, for callers that apply them by themselves.
 
 use allocator::State;
-use allocator::command::{Command, Envelope};
-use allocator::prefix::Family;
+use ipam_types::command::{Command, Envelope};
+use ipam_types::prefix::Family;
 use raft_store::codec::EncodedCommand;
 use rand::Rng;
 use rand::rngs::StdRng;

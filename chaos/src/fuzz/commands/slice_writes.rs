@@ -1,10 +1,10 @@
 //! Draws writes of slices, also of pools and claims that the Kubernetes API would refuse.
 
 use allocator::State;
-use allocator::command::{ClaimRelease, ClaimSpec, Command, PoolRef};
-use allocator::edit::PoolChange;
-use allocator::name::Name;
-use allocator::slice::{ClusterChanges, SliceVersion, SliceWrite};
+use ipam_types::command::{ClaimRelease, ClaimSpec, Command, PoolRef};
+use ipam_types::edit::PoolChange;
+use ipam_types::name::Name;
+use ipam_types::slice::{ClusterChanges, SliceVersion, SliceWrite};
 
 use super::choices::FuzzChoices;
 use super::network_checker::Listing;

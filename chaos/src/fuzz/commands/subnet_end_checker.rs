@@ -2,12 +2,12 @@
 //! host was told. It knows only the responses to clients, and what clients can list and look up.
 
 use allocator::State;
-use allocator::answer::{Answer, Outcome};
-use allocator::command::{Command, Placement, Range};
-use allocator::edit::PoolChange;
-use allocator::name::Name;
-use allocator::prefix::{Address, Prefix};
-use allocator::view::{ClaimView, PoolView};
+use ipam_types::answer::{Answer, Outcome};
+use ipam_types::command::{Command, Placement, Range};
+use ipam_types::edit::PoolChange;
+use ipam_types::name::Name;
+use ipam_types::prefix::{Address, Prefix};
+use ipam_types::view::{ClaimView, PoolView};
 
 use super::gateway_checker::{may_free_former_addresses, new_single_address_claims};
 use super::network_checker::{Listing, leased_ranges};

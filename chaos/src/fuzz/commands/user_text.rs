@@ -4,12 +4,13 @@
 //! own marks. The edits must change nothing else, and the command must then do the same in both. The history goes on with either.
 
 use allocator::State;
-use allocator::answer::Rejection;
-use allocator::command::{Command, Envelope, Exclusion, ExclusionKind, FormerUse};
-use allocator::edit::{ClaimChange, ClaimEdit, LabelsChange, PoolChange, PoolEdit};
-use allocator::filter::AllocationFilter;
-use allocator::prefix::Family;
-use allocator::{manager_keys, rules};
+use allocator::rules;
+use ipam_types::answer::Rejection;
+use ipam_types::command::{Command, Envelope, Exclusion, ExclusionKind, FormerUse};
+use ipam_types::edit::{ClaimChange, ClaimEdit, LabelsChange, PoolChange, PoolEdit};
+use ipam_types::filter::AllocationFilter;
+use ipam_types::manager_keys;
+use ipam_types::prefix::Family;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};

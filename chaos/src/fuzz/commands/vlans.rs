@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use allocator::command::{Command, PoolSource, PoolSpec};
-use allocator::edit::PoolChange;
-use allocator::name::Name;
-use allocator::plan::PlanAction;
-use allocator::slice::SliceWrite;
-use allocator::view::PoolView;
-use allocator::vlan::VlanChoice;
+use ipam_types::command::{Command, PoolSource, PoolSpec};
+use ipam_types::edit::PoolChange;
+use ipam_types::name::Name;
+use ipam_types::plan::PlanAction;
+use ipam_types::slice::SliceWrite;
+use ipam_types::view::PoolView;
+use ipam_types::vlan::VlanChoice;
 use serde_json::{Value, json};
 
 use super::choices::FuzzChoices;

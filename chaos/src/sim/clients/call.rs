@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use allocator::State;
-use allocator::answer::{Answer, Outcome, Rejection};
-use allocator::command::{ClaimRelease, ClaimRenew, Command, Operation};
-use allocator::prefix::Prefix;
-use allocator::view::ClaimView;
 use anyhow::{Result, bail};
 use api::problem::{Problem, Viewer};
+use ipam_types::answer::{Answer, Outcome, Rejection};
+use ipam_types::command::{ClaimRelease, ClaimRenew, Command, Operation};
+use ipam_types::prefix::Prefix;
+use ipam_types::view::ClaimView;
 use node::replica::{Consistency, ProposeError, ReadError};
 use rand::RngExt;
 
@@ -372,7 +372,7 @@ fn expected_rejection_reply(op: &ClientOp, rejection: &Rejection, revision: u64)
 }
 
 fn lookup_block_holder(state: &State, block: Prefix) -> Option<ClaimView> {
-    let space = pools::parse_name(allocator::command::SPACE_DEFAULT).ok()?;
+    let space = pools::parse_name(ipam_types::command::SPACE_DEFAULT).ok()?;
     let found = state
         .lookup(&pools::workload_tenant(), &space, block)
         .ok()?;

@@ -3,8 +3,8 @@
 //! Any result is accepted. The purpose is to test replication: all nodes must reach the same state despite crashes,
 //! checkpoints and snapshots, and that state must be consistent.
 
-use allocator::command::Command;
 use anyhow::Result;
+use ipam_types::command::Command;
 
 use super::SimClient;
 use crate::fuzz::commands;

@@ -3,14 +3,14 @@
 //!
 //! Pods with even numbers get an address from their host's block (`nodeBlock`), the others from a pool with a grace period.
 
-use allocator::access::{
+use anyhow::{Result, anyhow, bail, ensure};
+use ipam_types::access::{
     Bearer, CredentialKind, CredentialSpec, Grant, NodeGrant, PresentedCredential, TokenHash,
 };
-use allocator::answer::{Outcome, Rejection};
-use allocator::command::{ClaimRelease, ClaimSpec, Command, NodeBlock, PoolRef};
-use allocator::name::{Name, Owner};
-use allocator::recovery::{HostDetails, RecoveryReport};
-use anyhow::{Result, anyhow, bail, ensure};
+use ipam_types::answer::{Outcome, Rejection};
+use ipam_types::command::{ClaimRelease, ClaimSpec, Command, NodeBlock, PoolRef};
+use ipam_types::name::{Name, Owner};
+use ipam_types::recovery::{HostDetails, RecoveryReport};
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 

@@ -9,11 +9,11 @@ mod work;
 
 use std::time::Duration;
 
-use allocator::access::{Bearer, TokenHash};
-use allocator::answer::Answer;
-use allocator::command::{Command, Envelope};
-use allocator::prefix::Family;
 use anyhow::{Result, bail, ensure};
+use ipam_types::access::{Bearer, TokenHash};
+use ipam_types::answer::Answer;
+use ipam_types::command::{Command, Envelope};
+use ipam_types::prefix::Family;
 use node::replica::{ProposeError, Proposed, Replica};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};

@@ -3,13 +3,13 @@
 //! A change may be refused. The hosts go on naming the original pools, and their ledger checks that no pod is refused,
 //! renumbered or given another pod's address.
 
-use allocator::answer::Outcome;
-use allocator::command::Command;
-use allocator::filter::PoolFilter;
-use allocator::plan::{PlanAction, PlanChange, PoolPlace};
-use allocator::prefix::Prefix;
-use allocator::view::PoolView;
 use anyhow::Result;
+use ipam_types::answer::Outcome;
+use ipam_types::command::Command;
+use ipam_types::filter::PoolFilter;
+use ipam_types::plan::{PlanAction, PlanChange, PoolPlace};
+use ipam_types::prefix::Prefix;
+use ipam_types::view::PoolView;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 

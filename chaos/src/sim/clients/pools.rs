@@ -5,13 +5,13 @@
 
 use std::time::Duration;
 
-use allocator::command::{
+use anyhow::{Result, anyhow};
+use ipam_types::command::{
     ClaimSpec, Command, PoolCidr, PoolRef, PoolSource, PoolSpec, Quota, TenantSpec,
 };
-use allocator::edit::{PoolChange, PoolEdit};
-use allocator::name::{Labels, Name};
-use allocator::prefix::Prefix;
-use anyhow::{Result, anyhow};
+use ipam_types::edit::{PoolChange, PoolEdit};
+use ipam_types::name::{Labels, Name};
+use ipam_types::prefix::Prefix;
 
 use crate::history::{LeaseHolder, PoolConfig};
 use crate::invariants::LifecycleRules;

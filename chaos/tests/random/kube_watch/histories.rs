@@ -1,12 +1,12 @@
 //! Informers of Milo's kinds and of `SliceIpam` follow random histories. `IPAM_HISTORIES` sets their number, and `IPAM_SEED` the first seed.
 
-use allocator::command::Command;
-use allocator::prefix::Family;
 use anyhow::{Context, Result, ensure};
 use api::kube::{ip_allocation, ip_claim, ip_class, ip_pool, slice_ipam};
 use chaos::fuzz::commands::{self, GUEST_TENANT, OWNER_TENANT};
 use cluster_tests::quick_or_full;
 use futures::future::try_join_all;
+use ipam_types::command::Command;
+use ipam_types::prefix::Family;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};

@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use allocator::view::EventId;
 use anyhow::{Context, Result, bail, ensure};
 use api::kube::options::{position, resource_version};
 use api::kube::{Kind, VERSION};
 use cluster_tests::http::Connection;
+use ipam_types::view::EventId;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::TcpStream;

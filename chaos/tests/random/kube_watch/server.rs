@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allocator::command::{Command, Envelope};
 use allocator::{State, rules};
 use anyhow::{Result, ensure};
 use cluster_tests::http::{Connection, Reply};
+use ipam_types::command::{Command, Envelope};
 use node::http::{AccessOptions, Limits, Server};
 use node::peers::TokioNet;
 use node::replica::{PeerListen, Placement, Replica, ReplicaOptions, Timers};

@@ -1,14 +1,14 @@
 //! Draws the commands that change the places of objects between the pages of a listing.
 
-use allocator::command::{ClaimRelease, Command, PoolSource};
-use allocator::name::Name;
-use allocator::prefix::Prefix;
-use allocator::view::PoolView;
 use api::requests::{
     ClaimCreate, ClaimHandover, ClaimMove, ClaimRename, Naming, PlanTarget, PoolCreate, PoolInsert,
     PoolMerge, PoolMove, PoolRename, PoolSplit,
 };
 use chaos::fuzz::commands::OWNER_TENANT;
+use ipam_types::command::{ClaimRelease, Command, PoolSource};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::PoolView;
 use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;

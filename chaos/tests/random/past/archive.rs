@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use allocator::State;
-use allocator::history::{HoldingView, Moment};
-use allocator::view::EventId;
 use anyhow::{Result, bail, ensure};
 use api::problem::Viewer;
 use api::scalar::{Hex128, Time};
 use api::views::{LoggedEvent, Lookup};
 use ctl_archive::LookupRequest;
+use ipam_types::history::{HoldingView, Moment};
+use ipam_types::view::EventId;
 use serde_json::json;
 
 use super::histories::History;

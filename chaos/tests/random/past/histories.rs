@@ -2,18 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use allocator::access::{Bearer, PresentedCredential, TokenHash};
-use allocator::command::{Command, Entry, Envelope, PoolSource, Position, Stamp};
-use allocator::edit::PoolChange;
-use allocator::filter::{ClaimFilter, PoolFilter};
-use allocator::name::Name;
-use allocator::prefix::{Family, Prefix};
-use allocator::settings::{SettingChange, SettingsEdit};
 use allocator::state::RestoreOptions;
-use allocator::view::{ClaimView, EventId, EventKind, LookupView, PoolView};
 use allocator::{State, rules};
 use api::requests::{ClaimPatch, PlanTarget, PoolCreate, PoolMove, PoolPatch, PoolSplit};
 use chaos::fuzz::commands::{GUEST_TENANT, OWNER_TENANT, random_command, setup_commands};
+use ipam_types::access::{Bearer, PresentedCredential, TokenHash};
+use ipam_types::command::{Command, Entry, Envelope, PoolSource, Position, Stamp};
+use ipam_types::edit::PoolChange;
+use ipam_types::filter::{ClaimFilter, PoolFilter};
+use ipam_types::name::Name;
+use ipam_types::prefix::{Family, Prefix};
+use ipam_types::settings::{SettingChange, SettingsEdit};
+use ipam_types::view::{ClaimView, EventId, EventKind, LookupView, PoolView};
 use raft_store::codec::EncodedCommand;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;

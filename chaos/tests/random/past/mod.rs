@@ -5,14 +5,14 @@ mod archive;
 mod histories;
 
 use allocator::State;
-use allocator::answer::Outcome;
-use allocator::command::{ClaimFrom, Command};
-use allocator::history::{HistoryFilter, HoldingView, Moment, PastError};
-use allocator::view::{ClaimView, EventKind, LookupView, Purpose};
-use allocator::watch::WatchedObject;
 use anyhow::{Context, Result, bail, ensure};
 use api::views::ObjectChange;
 use cluster_tests::quick_or_full;
+use ipam_types::answer::Outcome;
+use ipam_types::command::{ClaimFrom, Command};
+use ipam_types::history::{HistoryFilter, HoldingView, Moment, PastError};
+use ipam_types::view::{ClaimView, EventKind, LookupView, Purpose};
+use ipam_types::watch::WatchedObject;
 use serde_json::json;
 
 use crate::commands::seed_range;

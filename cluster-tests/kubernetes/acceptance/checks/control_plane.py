@@ -17,7 +17,7 @@ POD_NETWORK = f"podNetwork.enabled=true,podNetwork.cidr=10.244.0.0/16,{HOSTS}"
 BAD_VALUES = {
     "replicas=2": "replicas is 2: an even number",
     "replica=3": "replica",
-    "backup.continuous=true,image.tag=0.5.0": "needs the image of 0.6.0",
+    "image.tag=0.6.0": "needs the image of 0.7.0",
     "backup.continuousVolume.hostPath.path=/share": "backup.continuous is false",
     "backup.schedule=nightly": "schedule",
     "podNetwork.enabled=true,podNetwork.cidr=10.244.0.0/16": "podNetwork.hosts is empty",
@@ -42,9 +42,7 @@ BAD_VALUES = {
     "nodeCidrs.cluster=east,nodeCidrs.pools={a,b,c}": "unless nodeCidrs.nodeLabels chooses",
     "nodeCidrs.nodeLabels={rack}": "nodeCidrs.cluster is empty",
     "nodeCidrs.cluster=east,nodeCidrs.nodeLabels={rack:a}": "nodeLabels",
-    "nodeCidrs.cluster=east,nodeCidrs.nodeLabels={rack},image.tag=0.6.0": "needs the image of 0.7.0",
     "secondaryNetworks.nodeLabels=true": "needs secondaryNetworks.enabled",
-    "secondaryNetworks.enabled=true,secondaryNetworks.nodeLabels=true,image.tag=0.6.0": "the image of 0.7.0",
     "nodeCidrs.cluster=east,external.secretName=s": "external.endpoints is empty",
     "nodeCidrs.cluster=east,external.endpoints={https://ipamd}": "https needs external.secretName",
     "nodeCidrs.cluster=east,external.endpoints={http://ipamd},backup.enabled=true": "backup does not apply",
@@ -54,8 +52,6 @@ BAD_VALUES = {
     "loadBalancers.cluster=east,loadBalancers.pools={a},loadBalancers.namespaces.b={x}": "namespaces has the pool b",
     "loadBalancers.cluster=east,loadBalancers.pools={a},loadBalancers.namespaces.a={x,*}": "remove one or the other",
     "loadBalancers.cluster=east,loadBalancers.pools={a},loadBalancers.autoAssign={b}": "autoAssign has the pool b",
-    "loadBalancers.cluster=east,loadBalancers.pools={a},loadBalancers.autoAssign={a},image.tag=0.6.0": "the image of 0.7.0",
-    "loadBalancers.cluster=east,loadBalancers.pools={a},image.tag=0.5.0": "needs the image of 0.6.0",
 }
 KEPT = {"argocd.argoproj.io/sync-options": "Prune=false,Delete=false", "kustomize.toolkit.fluxcd.io/prune": "disabled"}
 ISSUER = "https://kubernetes.default.svc.cluster.local"

@@ -25,8 +25,6 @@ from .pod_network_years import PREVIOUS, PREVIOUS_COMMIT, TIMEOUT, WEB
 from .pod_record import check_record, check_ring
 from .requests import Failed
 
-# The last release without the hook's check of the values, and without the admission policy.
-BEFORE_PREFLIGHT, BEFORE_PREFLIGHT_COMMIT = "0.4.0", "320dfa18a2e8755937ee82b85ce3da989990c47f"
 APPLY = ("kubectl", "--namespace", NAMESPACE, "apply", "--filename=-")
 LEVEL = "pod-security.kubernetes.io/enforce"
 KINDS = (
@@ -108,20 +106,6 @@ class RenderedPodNetwork(Rendered):
         check_record(self._ipamd)
 
 
-class RenderedFirstPolicy(RenderedPodNetwork):
-    def installing(self) -> str:
-        """Pods start although an upgrade from a release without the admission policy names another tenant"""
-        binaries = Path(run(CHECKOUT / ".ci/released", BEFORE_PREFLIGHT).strip())
-        self._install_release(BEFORE_PREFLIGHT, BEFORE_PREFLIGHT_COMMIT, binaries)
-        _delete_jobs()
-        run(*APPLY, stdin=_render(f"{POD_NETWORK},cni.tenant=other"))
-        _await_rollouts()
-        self._check_network("upgraded")
-        self._apply_as_documented(POD_NETWORK)
-        _await_rollouts()
-        return BEFORE_PREFLIGHT
-
-
 class RenderedStatefulSet(Rendered):
     values = "resources.requests.cpu=100m,backup.enabled=true"
 
@@ -133,7 +117,6 @@ class RenderedStatefulSet(Rendered):
         """Fewer replicas than members, a pod network, and agents that Pod Security forbids change nothing"""
         before = _installed()
         refused("node 2 is still a member", *helm_upgrade("replicas=1"))
-        refused("run `kubectl scale` first", *helm_upgrade("replicas=1", f"image.tag={BEFORE_PREFLIGHT}"))
         expect(_installed(), before, "the objects")
         _check_refusal(f"{self.values},replicas=1", "node 2 is still a member")
         _check_refusal(f"{POD_NETWORK},backup.enabled=true", "podNetwork.enabled cannot be changed")

@@ -147,7 +147,7 @@ impl ImportFixture {
     fn taken_ranges(&self) -> Result<Vec<(u32, u32)>> {
         let mut blocks = Vec::new();
         for allocation in self.export("allocations")? {
-            let block: allocator::prefix::Prefix =
+            let block: ipam_types::prefix::Prefix =
                 serde_json::from_value::<api::scalar::Cidr>(allocation["cidr"].clone())?.0;
             if let (std::net::IpAddr::V4(first), std::net::IpAddr::V4(last)) =
                 (block.first(), block.last())

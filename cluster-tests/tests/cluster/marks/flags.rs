@@ -140,7 +140,7 @@ async fn edit_names_only_the_holders_that_it_puts_out_of_policy() -> Result<()> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_deletion_tells_released_blocks_from_claims() -> Result<()> {
     let hosts = "claim create a --pool lan; claim create b --pool lan; claim release a --yes";
-    let kept = "pool create kept --cidr 10.4.0.0/24 --reclaim-policy retain; claim create k --pool kept; claim release k --yes";
+    let kept = "pool create kept --cidr 10.4.0.0/24 --reclaim-policy Retain; claim create k --pool kept; claim release k --yes";
     let (_cluster, terminal) = start(&[LAN, hosts, kept]).await?;
     check_transcript(
         &terminal,

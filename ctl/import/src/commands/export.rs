@@ -61,9 +61,8 @@ pub async fn run(context: &Context, export: &Export) -> Result<(), CliError> {
     let time = Time(clock::now_ms());
     let cluster = match context.client.tenant_recovery_show(context.tenant()?).await {
         Ok(answer) => answer.body.cluster_id,
-        // Go on without the cluster's ID, because a node of 0.1.0 lacks this route. If the refusal has another cause,
-        // the list request reports it.
-        Err(Error::Refused(problem)) if matches!(problem.status, 403 | 404) => None,
+        // A role that is limited to pools cannot read the cluster's ID.
+        Err(Error::Refused(problem)) if problem.status == 403 => None,
         Err(error) => return Err(error.into()),
     };
     // Show no spinner if stdout is a terminal, where the rows that scroll past show the progress.

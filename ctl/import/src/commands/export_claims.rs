@@ -15,7 +15,6 @@ use client::{Client, Filter, Pager};
 use ctl_core::context::collect;
 use ctl_core::failure::CliError;
 use ipam_types::command::FormerUse;
-use ipam_types::manager_keys;
 use ipam_types::name::Name;
 use ipam_types::prefix::{Address, Prefix};
 use ipam_types::view::Purpose;
@@ -235,27 +234,14 @@ fn reserved_pool_gateways(pool: &Pool) -> impl Iterator<Item = (&Name, Address)>
         .cidrs
         .iter()
         .filter_map(move |one| one.gateway.filter(|_| is_of_hosts));
-    let others: Vec<&String> = if let Some(former) = &status.former_addresses {
-        let former = former
-            .iter()
-            .filter(|one| one.was == FormerUse::Gateway.as_str());
-        let routes = status.routes.iter().flatten().filter(|_| is_of_hosts);
-        former
-            .map(|one| &one.addresses)
-            .chain(routes.filter_map(|route| route.gw.as_ref()))
-            .collect()
-    } else {
-        // Before state version 6, a next hop is not reserved, and only its reason marks a former gateway.
-        let former = pool.exclude.iter().filter(|one| {
-            one.reason
-                .as_deref()
-                .and_then(manager_keys::former_use_of_reason)
-                == Some(FormerUse::Gateway)
-        });
-        former.map(|one| &one.addresses).collect()
-    };
+    let former = status.former_addresses.iter().flatten();
+    let former = former.filter(|one| one.was == FormerUse::Gateway.as_str());
+    let routes = status.routes.iter().flatten().filter(move |_| is_of_hosts);
+    let others = former
+        .map(|one| &one.addresses)
+        .chain(routes.filter_map(|route| route.gw.as_ref()));
     current
-        .chain(others.into_iter().filter_map(|text| text.parse().ok()))
+        .chain(others.filter_map(|text| text.parse().ok()))
         .map(|address| (&status.space, address))
 }
 

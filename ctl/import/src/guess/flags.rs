@@ -15,9 +15,6 @@ pub(crate) struct ColumnFlags<'a> {
     /// position refers only to the columns without a heading.
     unnamed: HashSet<String>,
     used: HashSet<usize>,
-    /// Whether the current sheet is Markdown. Release 0.5.0 called its paragraphs `column 1`, and flags may still refer
-    /// to them in that way.
-    pub(super) has_paragraphs: bool,
 }
 
 impl<'a> ColumnFlags<'a> {
@@ -32,7 +29,6 @@ impl<'a> ColumnFlags<'a> {
             stated,
             unnamed: unnamed.collect(),
             used: HashSet::new(),
-            has_paragraphs: false,
         }
     }
 
@@ -45,17 +41,8 @@ impl<'a> ColumnFlags<'a> {
             if stated.is_empty() || grid.origin == TableSource::FreeText {
                 return None;
             }
-            let position = Some(grid.position(at)).filter(|it| match grid.origin {
-                TableSource::Sheet => !self.unnamed.contains(it),
-                TableSource::Title => {
-                    self.has_paragraphs
-                        && matches!(
-                            column_flag_override(it, stated),
-                            Some("ignore" | "reserved")
-                        )
-                }
-                _ => false,
-            });
+            let position = Some(grid.position(at))
+                .filter(|it| grid.origin == TableSource::Sheet && !self.unnamed.contains(it));
             let names: Vec<_> = position
                 .into_iter()
                 .chain([grid.flag_name(at), grid.heading(at)])

@@ -54,7 +54,6 @@ pub(crate) fn propose_for_sheet(
     flags: &mut ColumnFlags<'_>,
 ) -> Result<Vec<TableMapping>, CliError> {
     let mut mappings = Vec::new();
-    flags.has_paragraphs = sheet.is_markdown();
     for alike in tables.chunk_by(|one, other| one.grid.has_layout_of(&other.grid)) {
         let mut joined = alike[0].grid.with_headings(&alike[0].grid.headings);
         for FoundTable { grid, .. } in alike.iter().filter(|_| alike.len() > 1) {

@@ -39,11 +39,6 @@ impl PoolDhcpRanges {
     }
 }
 
-/// Whether the pool's cluster has state version 6 or later, which DHCP ranges and router claims need.
-pub(crate) fn supports_ranges_and_routers(pool: &Pool) -> bool {
-    pool.status.former_addresses.is_some()
-}
-
 /// The current and former DHCP ranges of a row that describes a pool.
 pub(crate) fn leased_ranges(row: &PoolCreate) -> impl Iterator<Item = Range> {
     with_former_ranges(&row.dhcp_ranges, row.former_addresses.as_deref())

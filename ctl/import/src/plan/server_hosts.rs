@@ -9,7 +9,6 @@ use api::fields::{ClaimPurpose, Labels};
 use api::plural::counted;
 use api::requests::ClaimCreate;
 use api::views::{Claim, Pool};
-use ctl_servers::DHCP_RANGE_LABEL;
 use ipam_types::command::{Placement, Range};
 use ipam_types::name::DESCRIPTION_BYTES_MAX;
 use ipam_types::prefix::{Address, Family, Prefix};
@@ -22,9 +21,7 @@ use crate::facts::origin::{Authority, Origin, SourceLine};
 use crate::facts::server_hosts::MergedHost;
 use crate::facts::servers::{HostSource, ServerFacts};
 use crate::inventory::claims::labelled_dns_name;
-use crate::inventory::dhcp_ranges::supports_ranges_and_routers;
 use crate::inventory::pools::{ImportPoolIndex, enclosing_blocks, routers_of};
-use crate::text::address::AddressSpan;
 use crate::text::sanitize_names::{
     REFUSED_ROW_LABEL, default_claim_name, is_same_host, sanitize_name,
 };
@@ -59,7 +56,6 @@ pub(crate) struct SpaceContent {
     dhcp_ranges: Vec<Range>,
     /// The DHCP ranges that the files state. In a dry run, the pools lack them.
     stated_ranges: Vec<Range>,
-    is_before_version_6: bool,
 }
 
 #[derive(Debug)]
@@ -80,7 +76,6 @@ impl SpaceContent {
             routers: pools.iter().flat_map(routers_of).collect(),
             dhcp_ranges: Range::coalesce(ranges.filter_map(|it| address_range(it))),
             stated_ranges: Range::coalesce(facts.subnets.iter().flat_map(|it| &it.ranges).copied()),
-            is_before_version_6: !pools.iter().all(supports_ranges_and_routers),
             ..Self::default()
         };
         for claim in claims {
@@ -110,7 +105,7 @@ impl SpaceContent {
     /// Returns the mark that a host's claim still needs, as a router or as a fixed host in a DHCP range, or else
     /// `Ordinary`. A router in a DHCP range is not a fixed host, since no client gets its address.
     fn missing_placement(&self, host: &MergedHost, existing: Option<&Claim>) -> Placement {
-        if self.is_before_version_6 || existing.is_some_and(|it| it.router || it.in_dhcp_range) {
+        if existing.is_some_and(|it| it.router || it.in_dhcp_range) {
             Placement::Ordinary
         } else if self.routers.contains(&host.address)
             && existing.is_none_or(|it| it.status.manager.is_none())
@@ -270,50 +265,6 @@ impl<'a> HostPlanner<'a> {
         steps
     }
 
-    /// Before state version 6, plans labelled reservations for the dynamic ranges, around the hosts and claims in them.
-    /// Later versions need no such steps.
-    pub(crate) fn range_reservations(
-        &self,
-        facts: &ServerFacts,
-        hosts: &[MergedHost],
-        first_row: usize,
-    ) -> Vec<ImportStep> {
-        let mut steps = Vec::new();
-        if !self.content.is_before_version_6 {
-            return steps;
-        }
-        let hosts = hosts.iter().filter(|it| self.reason_to_skip(it).is_none());
-        let claims = self.content.claims.keys().map(|it| Range::from(*it));
-        let held: Vec<Range> = hosts
-            .map(|it| Range::single(it.address))
-            .chain(claims)
-            .collect();
-        for subnet in &facts.subnets {
-            let ends = [subnet.prefix.first(), subnet.prefix.last()].map(Range::single);
-            let parts = subnet
-                .ranges
-                .iter()
-                .flat_map(|it| it.without(held.iter().copied().chain(ends)));
-            for block in parts.flat_map(|it| AddressSpan::from(it).blocks()) {
-                let claim = ClaimCreate {
-                    name: Some(default_claim_name(&block.to_string())),
-                    cidr: Some(block.to_string()),
-                    purpose: Some(ClaimPurpose::Reservation),
-                    labels: Labels([(DHCP_RANGE_LABEL.to_owned(), "true".to_owned())].into()),
-                    ..ClaimCreate::default()
-                };
-                let origin = Origin::new(SourceLine::of(&subnet.at, first_row + steps.len()));
-                steps.push(plan_claim(
-                    origin,
-                    Host::new(claim, &self.options.space),
-                    self.pools,
-                    self.options,
-                ));
-            }
-        }
-        steps
-    }
-
     /// Returns warnings about the networks without a pool, the addresses that are mentioned but stay free, and the
     /// claims in dynamic ranges.
     pub(crate) fn warnings(&self, facts: &ServerFacts, hosts: &[MergedHost]) -> Vec<String> {
@@ -348,7 +299,6 @@ impl<'a> HostPlanner<'a> {
         let inside = content.claims.iter().filter(|(block, claim)| {
             let is_fixed = host_at(block.first()).is_some_and(|it| it.is_fixed);
             !is_fixed
-                && !content.is_before_version_6
                 && !claim.in_dhcp_range
                 && !claim.router
                 && contains(&content.stated_ranges, block.first())

@@ -48,7 +48,6 @@ impl<'a> Review<'a> {
             match warning.severity {
                 Severity::Warning => return self.warnings.0.push(warning),
                 Severity::Note => self.notes.push(warning),
-                Severity::Retired => return,
             }
         }
         self.baseline.accepted.insert(text);

@@ -43,12 +43,11 @@ impl<'a> SubnetOptions<'a> {
                 subnet.options.values.get(&code),
                 scope.option(code),
             );
-            let lacking = subnet
+            let is_in_all = subnet
                 .all_options
                 .iter()
-                .filter(|it| !it.values.contains_key(&code));
-            let lacking: BTreeSet<_> = lacking.map(|it| &it.pool.name).collect();
-            if let Some(value) = value.filter(|_| lacking.is_empty()) {
+                .all(|it| it.values.contains_key(&code));
+            if let Some(value) = value.filter(|_| is_in_all) {
                 options.inherited.insert(code, value.clone());
                 if !stated.is_some_and(|it| agrees(it, code, value)) {
                     if let Some(own) = options.own_option(entry, code) {
@@ -66,10 +65,6 @@ impl<'a> SubnetOptions<'a> {
                         warnings.push_as(Severity::Note, own.at, format!("subnet {}: its {name} overrides {} of the class {}; if the class has clients there, give pool {} the global value, or else use --accept", scope.prefix, own.value["data"], class.value["name"], subnet.options.pool.name));
                     }
                     options.set(entry, code, value);
-                }
-            } else if stated.is_some() {
-                for pool in lacking {
-                    warnings.push_as(Severity::Retired, statics.locate_option(code), format!("pool {pool}: its clients get {name} from the static file, and its claims do not show that; set it in the pool, or remove the option"));
                 }
             }
         }

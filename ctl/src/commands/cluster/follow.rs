@@ -161,7 +161,6 @@ impl Follower<'_> {
                         Some(401) => {
                             "the backup is interrupted until the token file has a valid token"
                         }
-                        Some(404) => "the backup is interrupted until a node runs 0.6.0 or later",
                         _ => "the backup is interrupted; retrying",
                     },
                 );
@@ -382,7 +381,7 @@ async fn download_full(
     let Some((_, index)) = backup.position().filter(|(id, _)| id.0 == cluster_id) else {
         return Err(unexpected(
             &client,
-            "the full backup is from another cluster, or from a node before 0.6.0",
+            "the full backup is from another cluster",
         ));
     };
     copy_backup(&mut backup, &mut file, failed, |_| {}).await?;

@@ -109,7 +109,7 @@ fn print_membership_change(id: u64, done: &str, hint: &str, dry_run: DryRun) {
 async fn upgrade_state_version(context: &Context, destroy: ConfirmFlags) -> Result<(), CliError> {
     let dry_run = destroy.dry_run;
     let before = context.client.cluster_show().await?.body.state_version;
-    // Prompt only on a terminal, because scripts written for 0.2.0 run this command without `--yes`.
+    // Prompt only on a terminal, because the manual runs this command through `kubectl exec`, which has none.
     if !destroy.is_confirmed() && io::stdin().is_terminal() {
         // Before prompting, check with a dry run that the cluster would accept the upgrade.
         let trial = context.writer(DryRun { dry_run: true });
@@ -165,7 +165,7 @@ async fn rebuild_member_state(context: &Context, id: u64, dry_run: DryRun) -> Re
         rebuild = writer.member_rebuild(id).await?.body;
     }
     output::note(&format!(
-        "the state of member {id} was rebuilt; its previous state is in its data directory as before-rebuild-*.backup, unless it runs 0.2.0"
+        "the state of member {id} was rebuilt; its previous state is in its data directory as before-rebuild-*.backup"
     ));
     Ok(())
 }

@@ -1,13 +1,3 @@
-{{/* Not empty if the image is of 0.6.0 or later. */}}
-{{- define "ipamd.isImageFrom060" -}}
-{{ if not (regexMatch "^v?0\\.[0-5]\\.[0-9]+$" (include "ipamd.tag" .)) }}true{{ end }}
-{{- end }}
-
-{{/* Not empty if the image is of 0.7.0 or later. */}}
-{{- define "ipamd.isImageFrom070" -}}
-{{ if not (regexMatch "^v?0\\.[0-6]\\.[0-9]+$" (include "ipamd.tag" .)) }}true{{ end }}
-{{- end }}
-
 {{/*
 The replicas of a controller: stated, tolerations, nodeSelector. Unless stated, there are two, or one if only one host can run
 them, because `helm --wait` would wait for the other. `helm template` sees no Nodes.
@@ -60,7 +50,6 @@ requiredDuringSchedulingIgnoredDuringExecution:
 
 {{/* The last flag of a controller, and the fields of its container after `args`. */}}
 {{- define "ipamd.controllerProbes" -}}
-{{- if include "ipamd.isImageFrom060" . }}
   - --heartbeat-file=/heartbeat/file
 {{- range list "startupProbe" "readinessProbe" "livenessProbe" }}
 {{ . }}:
@@ -72,7 +61,6 @@ requiredDuringSchedulingIgnoredDuringExecution:
   {{- else }}
   periodSeconds: 30
   {{- end }}
-{{- end }}
 {{- end }}
 {{- end }}
 

@@ -2,21 +2,6 @@
 {{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
-{{/* Not empty if the image predates ipam-kube. */}}
-{{- define "ipamd.isOldImage" -}}
-{{ if regexMatch "^v?0\\.[0-2]\\.[0-9]+$" (include "ipamd.tag" .) }}true{{ end }}
-{{- end }}
-
-{{/* Not empty if the image has what 0.4.0 added: renewal, the audit of Pod IPs, growth and IPv6. */}}
-{{- define "ipamd.isCurrentImage" -}}
-{{ if not (regexMatch "^v?0\\.[0-3]\\.[0-9]+$" (include "ipamd.tag" .)) }}true{{ end }}
-{{- end }}
-
-{{/* Not empty if the image has what 0.5.0 added: the hook's check of the values, the role for sticky addresses, and node CIDRs. */}}
-{{- define "ipamd.hasPreflight" -}}
-{{ if not (regexMatch "^v?0\\.[0-4]\\.[0-9]+$" (include "ipamd.tag" .)) }}true{{ end }}
-{{- end }}
-
 {{/* Not empty if admission-policy.yaml is rendered. A release without CNI may belong to a user with rights in one namespace. */}}
 {{- define "ipamd.hasAdmissionPolicy" -}}
 {{- $isWanted := .Values.admissionPolicy }}
@@ -24,7 +9,7 @@
   {{- $service := lookup "v1" "Service" .Release.Namespace "ipamd" }}
   {{- $isWanted = or (include "ipamd.hasCni" .) (not $service) (dig "metadata" "annotations" "ipamd/values" "" $service) }}
 {{- end }}
-{{- if and $isWanted (include "ipamd.hasPreflight" .) (include "ipamd.hasServer" .) }}true{{ end }}
+{{- if and $isWanted (include "ipamd.hasServer" .) }}true{{ end }}
 {{- end }}
 
 {{/* The values that the hook ipamd-secrets compares with the cluster. */}}
@@ -46,11 +31,6 @@ podNetwork.enabled={{ .enabled }}
 
 {{- define "ipamd.image" -}}
 image: {{ printf "%s:%s" .Values.image.repository (include "ipamd.tag" .) | quote }}
-imagePullPolicy: {{ .Values.image.pullPolicy }}
-{{- end }}
-
-{{- define "ipamd.hookImage" -}}
-image: {{ printf "%s:%s" .Values.image.repository (ternary .Chart.AppVersion (include "ipamd.tag" .) (ne (include "ipamd.isOldImage" .) "")) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- end }}
 

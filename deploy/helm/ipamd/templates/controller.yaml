@@ -7,7 +7,7 @@
 {{- $clusterRules := list (printf "resources: [nodes], verbs: [%s]" (ternary "list, watch, patch" "list, watch" .Values.podNetwork.enabled)) }}
 {{- $clusterRules = append $clusterRules "resources: [events], verbs: [create]" }}
 {{- $clusterRules = append $clusterRules "resources: [pods], verbs: [list, watch]" }}
-{{- $replicas := empty (include "ipamd.isImageFrom060" .) | ternary 1 .Values.cni.controllerReplicas }}
+{{- $replicas := .Values.cni.controllerReplicas }}
 {{- $tolerations := (include "ipamd.helperPod" . | fromYaml).tolerations }}
 {{- include "ipamd.account" (dict "name" "ipamd-controller" "namespace" .Release.Namespace "rules" $rules "clusterRules" $clusterRules "annotations" (include "ipamd.guarded" . | fromJson)) }}
 ---
@@ -43,14 +43,10 @@ spec:
             - --hosts={{ join "," .Values.podNetwork.hosts }}
             - --label={{ include "ipamd.hostLabel" . }}
             {{- end }}
-            {{- if include "ipamd.isCurrentImage" . }}
             {{- range include "ipamd.podPools" . | fromJsonArray }}
             - --pod-pools={{ .name }}={{ .blockLength }}
             {{- end }}
-            {{- end }}
-            {{- if include "ipamd.isImageFrom060" . }}
             - --leader-elect
-            {{- end }}
           {{- include "ipamd.controllerProbes" . | indent 10 }}
           {{- include "ipamd.smallResources" . | nindent 10 }}
           {{- include "ipamd.unprivileged" . | nindent 10 }}

@@ -46,7 +46,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: secrets
-          {{- include "ipamd.hookImage" . | nindent 10 }}
+          {{- include "ipamd.image" . | nindent 10 }}
           command: [/usr/bin/ipam-kube]
           args:
             - secrets
@@ -57,24 +57,20 @@ spec:
             {{- if .Values.podNetwork.enabled }}
             - --hosts={{ join "," .Values.podNetwork.hosts }}
             {{- end }}
-            {{- if include "ipamd.isCurrentImage" . }}
             {{- range include "ipamd.podPools" . | fromJsonArray }}
             - --pod-cidr={{ .cidr }}
             {{- end }}
-            {{- end }}
-            {{- if and .Values.podNetwork.enabled (include "ipamd.isImageFrom060" .) }}
+            {{- if .Values.podNetwork.enabled }}
             - --refuse-other-cni
             {{- if not .Values.podNetwork.routes }}
             - --no-routes
             {{- end }}
             {{- end }}
-            {{- if include "ipamd.hasPreflight" . }}
             - {{ print "--approve=" (include "ipamd.guardedValues" .) | quote }}
             - --endpoints={{ include "ipamd.endpoints" . }}
             - {{ .Values.podNetwork.enabled | ternary (print "--data-dir=" .Values.podNetwork.dataDir) (print "--replicas=" .Values.replicas) | quote }}
             {{- if include "ipamd.hasCni" . }}
             - --tenant={{ .Values.cni.tenant }}
-            {{- end }}
             {{- end }}
             {{- if include "ipamd.trustsServiceAccounts" . }}
             - --issuer={{ .Values.serviceAccountIssuer }}

@@ -54,7 +54,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: setup
-          {{- include "ipamd.hookImage" . | nindent 10 }}
+          {{- include "ipamd.image" . | nindent 10 }}
           command: [/usr/bin/ipam-kube]
           args:
             - setup

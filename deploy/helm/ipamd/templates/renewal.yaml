@@ -1,5 +1,5 @@
 {{- /* Apart from the hook ipamd-secrets, only this Deployment can read the CA's key. */ -}}
-{{- if and (include "ipamd.hasServer" .) (include "ipamd.isCurrentImage" .) (not .Values.tls.certManager.enabled) }}
+{{- if and (include "ipamd.hasServer" .) (not .Values.tls.certManager.enabled) }}
 {{- $rules := list
   "resources: [secrets], resourceNames: [ipamd-ca], verbs: [get]"
   "resources: [secrets], resourceNames: [ipamd-tls], verbs: [get, update]" }}

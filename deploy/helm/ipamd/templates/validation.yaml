@@ -22,15 +22,8 @@ is also in the hook ipamd-secrets (integrations/kube/src/preflight.rs), and its 
 {{- if eq (mod .Values.replicas 2) 0 }}
   {{- fail (printf "replicas is %v: %s" .Values.replicas $even) }}
 {{- end }}
-{{- if and (include "ipamd.hasCni" .) (include "ipamd.isOldImage" .) }}
-  {{- fail "podNetwork and secondaryNetworks need the image of 0.3.0 or later" }}
-{{- end }}
-{{- if and .Values.aggregatedApi.enabled (include "ipamd.isOldImage" .) }}
-  {{- fail "aggregatedApi needs the image of 0.3.0 or later" }}
-{{- end }}
-{{- $isRangeChanged := and $pods.enabled (ne (include "ipamd.podCidrs" .) (include "ipamd.installedPodCidrs" .)) }}
-{{- if and (or $pods.cidr6 $isRangeChanged .Values.tls.minutes (include "ipamd.hasIpv6Hosts" .)) (not (include "ipamd.isCurrentImage" .)) }}
-  {{- fail "IPv6, a change of podNetwork.cidr and tls.minutes need the image of 0.4.0 or later" }}
+{{- if regexMatch "^v?0\\.[0-6]\\.[0-9]+$" (include "ipamd.tag" .) }}
+  {{- fail (printf "image.tag is %s, but this chart needs the image of 0.7.0 or later" (include "ipamd.tag" .)) }}
 {{- end }}
 {{- $sso := .Values.sso | default dict }}
 {{- if and (values $sso | compact) (not (and $sso.issuer $sso.clientId)) }}
@@ -39,17 +32,11 @@ is also in the hook ipamd-secrets (integrations/kube/src/preflight.rs), and its 
 {{- if and $sso.authMethod (not $sso.clientSecretName) }}
   {{- fail "sso.authMethod needs sso.clientSecretName" }}
 {{- end }}
-{{- if and $sso.issuer (not (include "ipamd.isCurrentImage" .)) }}
-  {{- fail "sso needs the image of 0.4.0 or later" }}
+{{- if and .Values.secondaryNetworks.sticky (not .Values.secondaryNetworks.enabled) }}
+  {{- fail "secondaryNetworks.sticky needs secondaryNetworks.enabled" }}
 {{- end }}
-{{- if and .Values.secondaryNetworks.sticky (not (and .Values.secondaryNetworks.enabled (include "ipamd.hasPreflight" .))) }}
-  {{- fail "secondaryNetworks.sticky needs secondaryNetworks.enabled, and the image of 0.5.0 or later" }}
-{{- end }}
-{{- if and .Values.secondaryNetworks.nodeLabels (not (and .Values.secondaryNetworks.enabled (include "ipamd.isImageFrom070" .))) }}
-  {{- fail "secondaryNetworks.nodeLabels needs secondaryNetworks.enabled, and the image of 0.7.0 or later" }}
-{{- end }}
-{{- if and .Values.backup.continuous (not (include "ipamd.isImageFrom060" .)) }}
-  {{- fail "backup.continuous needs the image of 0.6.0 or later" }}
+{{- if and .Values.secondaryNetworks.nodeLabels (not .Values.secondaryNetworks.enabled) }}
+  {{- fail "secondaryNetworks.nodeLabels needs secondaryNetworks.enabled" }}
 {{- end }}
 {{- if and .Values.backup.continuousVolume (not .Values.backup.continuous) }}
   {{- fail "backup.continuousVolume is set, but backup.continuous is false" }}
@@ -67,14 +54,8 @@ is also in the hook ipamd-secrets (integrations/kube/src/preflight.rs), and its 
 {{- $nodeCidrs := .Values.nodeCidrs | default dict }}
 {{- $external := .Values.external | default dict }}
 {{- if $nodeCidrs.cluster }}
-  {{- if not (include "ipamd.hasPreflight" .) }}
-    {{- fail "nodeCidrs needs the image of 0.5.0 or later" }}
-  {{- end }}
   {{- if $pods.enabled }}
     {{- fail "nodeCidrs cannot be used with podNetwork, whose plugin does not read a Node's CIDR" }}
-  {{- end }}
-  {{- if and $nodeCidrs.nodeLabels (not (include "ipamd.isImageFrom070" .)) }}
-    {{- fail "nodeCidrs.nodeLabels needs the image of 0.7.0 or later" }}
   {{- end }}
   {{- if and (gt (len $nodeCidrs.pools) 2) (not $nodeCidrs.nodeLabels) }}
     {{- fail "nodeCidrs.pools takes one pool for each address family, unless nodeCidrs.nodeLabels chooses among them" }}
@@ -84,14 +65,8 @@ is also in the hook ipamd-secrets (integrations/kube/src/preflight.rs), and its 
 {{- end }}
 {{- $balancers := .Values.loadBalancers | default dict }}
 {{- if $balancers.cluster }}
-  {{- if not (include "ipamd.isImageFrom060" .) }}
-    {{- fail "loadBalancers needs the image of 0.6.0 or later" }}
-  {{- end }}
   {{- if not $balancers.pools }}
     {{- fail "loadBalancers.pools is empty: name the pools of the Services' addresses" }}
-  {{- end }}
-  {{- if and (or $balancers.namespaces $balancers.autoAssign) (not (include "ipamd.isImageFrom070" .)) }}
-    {{- fail "loadBalancers.namespaces and loadBalancers.autoAssign need the image of 0.7.0 or later" }}
   {{- end }}
   {{- range $pool, $namespaces := $balancers.namespaces }}
     {{- if not (has $pool $balancers.pools) }}
@@ -120,8 +95,8 @@ is also in the hook ipamd-secrets (integrations/kube/src/preflight.rs), and its 
 {{- else if and $external.endpoints (not $nodeCidrs.cluster) }}
   {{- fail "external.endpoints is set, but nodeCidrs.cluster is empty, and so is loadBalancers.cluster" }}
 {{- end }}
-{{- if and .Values.cni.controllerReplicas (not (and (include "ipamd.hasCni" .) (include "ipamd.isImageFrom060" .))) }}
-  {{- fail "cni.controllerReplicas needs podNetwork or secondaryNetworks, and the image of 0.6.0 or later" }}
+{{- if and .Values.cni.controllerReplicas (not (include "ipamd.hasCni" .)) }}
+  {{- fail "cni.controllerReplicas needs podNetwork or secondaryNetworks" }}
 {{- end }}
 {{- if and $nodeCidrs (not $nodeCidrs.apiServerHost) (ne (int $nodeCidrs.apiServerPort) 6443) }}
   {{- fail "nodeCidrs.apiServerPort needs nodeCidrs.apiServerHost" }}
@@ -220,12 +195,6 @@ is also in the hook ipamd-secrets (integrations/kube/src/preflight.rs), and its 
   {{- end }}
   {{- if and .Values.secondaryNetworks.enabled .Values.tls.certManager.enabled (not .Values.secondaryNetworks.clusterIP) }}
     {{- fail "secondaryNetworks.clusterIP is required with cert-manager, since the certificate must name it: choose a free address in the range of Services" }}
-  {{- end }}
-{{- end }}
-
-{{- if not (include "ipamd.hasPreflight" .) }}
-  {{- if lt (int .Values.replicas) (lookup "apps/v1" "StatefulSet" .Release.Namespace "ipamd" | dig "spec" "replicas" 0 | int) }}
-    {{- fail "an image before 0.5.0 cannot check that fewer replicas keep a quorum: remove the members, and run `kubectl scale` first" }}
   {{- end }}
 {{- end }}
 

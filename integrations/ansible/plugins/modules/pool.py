@@ -184,13 +184,6 @@ OPTIONS = {
     "description": {"type": "str"},
 }
 SIZE_FIELDS = ("cidrs", "cidr", "prefixLength")
-# Before state version 6, only these reasons mark a former address.
-AUTOMATIC_REASONS = (
-    "former gateway",
-    "former network address",
-    "former broadcast address",
-    "former subnet-router anycast address",
-)
 
 
 def prepare(task: Task) -> None:
@@ -255,8 +248,6 @@ def keep_automatic_exclusions(pool: Document, patch: Document) -> None:
 def automatic_exclusions(pool: Document) -> list[Any]:
     """The entries of `exclude` that are former addresses."""
     entries = pool.get("exclude", [])
-    if "formerAddresses" not in pool["status"]:
-        return [one for one in entries if isinstance(one, dict) and one.get("reason") in AUTOMATIC_REASONS]
     # If an address is listed twice, the last entry is ipamd's.
     last = {bounds(addresses_of(one)): one for one in entries}
     return [last[bounds(one["addresses"])] for one in pool["status"]["formerAddresses"] if one["was"] != "DhcpRange"]

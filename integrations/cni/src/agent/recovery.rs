@@ -82,7 +82,7 @@ pub(super) async fn recover_networks(
             Ok::<_, CniError>((host.fetch_recovery_state().await?, host))
         };
         match (asked.await, network) {
-            (Ok((Some(status), host)), _) => {
+            (Ok((status, host)), _) => {
                 if network.is_none() && !status.has_roll_call() {
                     drop(std::fs::remove_file(&marker));
                 }
@@ -99,7 +99,6 @@ pub(super) async fn recover_networks(
                     (group.status, group.installed) = (status, Some(host));
                 }
             }
-            (Ok((None, _)), _) => {}
             (Err(failure), None) => {
                 is_complete = false;
                 log_to_stderr(&format!("tenant {tenant}: {failure}"));
@@ -416,9 +415,7 @@ async fn recover_attachment(
         }
     }
     outcome.recovered += recovered;
-    // Save the record only if its file is unchanged, because a 0.2.0 plugin takes no lock. If that plugin has deleted
-    // the attachment meanwhile, the agent later releases the claims as orphans.
-    if host.state.read_record(attachment) == stored && Some(&record) != stored.as_ref() {
+    if Some(&record) != stored.as_ref() {
         let written = host.state.save_record(&record);
         written.map_err(|error| {
             CniError::new(

@@ -37,7 +37,7 @@ pub(super) async fn cni_check(call: &CniCall, mut config: CniConfig) -> Result<(
         return Ok(());
     };
     if failure.code != CniErrorCode::TryAgain
-        && let Ok(Some(status)) = host.fetch_recovery_state().await
+        && let Ok(status) = host.fetch_recovery_state().await
         && status.active
         && host.state.load_recovered_revision() != status.restore_revision
     {

@@ -41,10 +41,6 @@ pub(super) trait AppendLink: Send {
 
     /// Queues an append that needs no reply, and that may be lost.
     fn notify(&self, append: AppendRequest);
-
-    /// Whether the follower writes consecutive appends with one disk sync. If it does not, a pipelined append would
-    /// wait for the separate syncs of all earlier appends.
-    fn accepts_pipelining(&self) -> bool;
 }
 
 /// Why a stream of appends ended without a usable reply from the follower. openraft then starts a new stream after the
@@ -129,8 +125,7 @@ impl<L: AppendLink, S: Stream<Item = AppendRequest> + Unpin> AppendWindow<L, S> 
         self.in_flight.is_empty()
             || (self.is_open
                 && self.in_flight.len() < APPENDS_IN_FLIGHT_MAX
-                && self.bytes_in_flight < BYTES_IN_FLIGHT_MAX
-                && self.link.accepts_pipelining())
+                && self.bytes_in_flight < BYTES_IN_FLIGHT_MAX)
     }
 
     fn send(&mut self, append: AppendRequest) {

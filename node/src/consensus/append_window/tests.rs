@@ -2,7 +2,6 @@
 
 use std::assert_matches;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures::channel::{mpsc, oneshot};
@@ -25,7 +24,6 @@ type WireAppend = (AppendRequest, Option<oneshot::Sender<AppendReply>>);
 #[derive(Clone, Default)]
 struct RecordingLink {
     wire: Arc<Mutex<Vec<WireAppend>>>,
-    is_old_follower: Arc<AtomicBool>,
 }
 
 impl AppendLink for RecordingLink {
@@ -38,10 +36,6 @@ impl AppendLink for RecordingLink {
 
     fn notify(&self, append: AppendRequest) {
         self.wire.lock().push((append, None));
-    }
-
-    fn accepts_pipelining(&self) -> bool {
-        !self.is_old_follower.load(Ordering::Relaxed)
     }
 }
 
@@ -171,14 +165,12 @@ fn commit_notification_has_no_reply_and_no_result() {
 
 #[test]
 fn window_is_bounded_by_appends_bytes_and_the_version_of_the_follower() {
-    for (is_old, bytes, expected) in [
-        (false, 1, APPENDS_IN_FLIGHT_MAX),
-        (false, BYTES_IN_FLIGHT_MAX / 4, 4),
-        (false, BYTES_IN_FLIGHT_MAX, 1),
-        (true, 1, 1),
+    for (bytes, expected) in [
+        (1, APPENDS_IN_FLIGHT_MAX),
+        (BYTES_IN_FLIGHT_MAX / 4, 4),
+        (BYTES_IN_FLIGHT_MAX, 1),
     ] {
         let mut stream = TestStream::opened();
-        stream.link.is_old_follower.store(is_old, Ordering::Relaxed);
         (0..expected + 2).for_each(|_| stream.append(1, bytes));
         stream.poll();
         assert_eq!(stream.on_wire(), expected, "{bytes} bytes each");

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use allocator::access::{Grant, Permission, PresentedCredential};
 use api::problem::{Code, Problem};
 use api::routes::Needs;
 use hyper::HeaderMap;
+use ipam_types::access::{Grant, Permission, PresentedCredential};
 
 use super::authenticate::bearer_token;
 use super::authorization::hidden_tenant_problem;
-use super::first_token::UPGRADE_NEEDED_MESSAGE;
 use super::{
     AccessControl, AccessRequest, CallerIdentity, ConnectionCredentials, RequestAuthorization,
 };
@@ -41,10 +40,9 @@ impl AccessControl {
             .filter(|_| access_request.operation != "cluster_show");
         if self.allows_anonymous() {
             if self.first_token.requires_access_control() {
-                admitted.identity = Some(Arc::new(
-                    self.authenticate_bootstrap_token_only(headers).await?,
-                ));
-                return Ok(());
+                let detail =
+                    "This node cannot authenticate requests yet: it is waiting for the cluster.";
+                return Err(Problem::new(Code::NoLeader, detail));
             }
             admitted.identity = self.authenticate(headers, shown).await.ok();
             if admitted.identity.is_none() {
@@ -64,39 +62,6 @@ impl AccessControl {
             }
         }
         Ok(())
-    }
-
-    /// Accepts only the bootstrap token, while the cluster's state version is too old for access control. If access
-    /// control is merely not enabled yet, every request gets `no_leader`.
-    async fn authenticate_bootstrap_token_only(
-        &self,
-        headers: &HeaderMap,
-    ) -> Result<CallerIdentity, Problem> {
-        let waiting = || {
-            let detail =
-                "This node cannot authenticate requests yet: it is waiting for the cluster.";
-            Problem::new(Code::NoLeader, detail)
-        };
-        if !self.awaits_upgrade() {
-            return Err(waiting());
-        }
-        // Catch up and check again: a node that is replaying an old log must not mistake an old state version for the
-        // current one.
-        self.catch_up().await?;
-        if !self.awaits_upgrade() {
-            return Err(waiting());
-        }
-        if !bearer_token(headers)?.is_some_and(|token| self.first_token.matches(token)) {
-            return Err(Problem::unauthenticated(format!(
-                "Refused: {UPGRADE_NEEDED_MESSAGE}."
-            )));
-        }
-        Ok(CallerIdentity {
-            actor: "token:bootstrap".into(),
-            credentials: Vec::new(),
-            node: None,
-            ends_at_ms: None,
-        })
     }
 
     /// Returns the caller's credential that permits the request, or the refusal if the caller has no such credential.

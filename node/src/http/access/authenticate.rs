@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allocator::State;
-use allocator::access::Bearer;
 use allocator::state::Held;
 use api::problem::Problem;
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
+use ipam_types::access::Bearer;
 
 use super::first_token::{hash_token, is_well_formed_token};
 use super::token_cache::CachedIdentity;

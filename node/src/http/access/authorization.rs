@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use allocator::State;
-use allocator::access::PresentedCredential;
-use allocator::answer::{Outcome, Rejection};
-use allocator::name::Name;
-use allocator::view::AllocationView;
 use api::problem::{Problem, Viewer};
+use ipam_types::access::PresentedCredential;
+use ipam_types::answer::{Outcome, Rejection};
+use ipam_types::name::Name;
+use ipam_types::view::AllocationView;
 use raft_store::AppliedState;
 
 use super::CallerIdentity;

@@ -1,7 +1,7 @@
 //! Warns of a role binding that will not match the callers for whom it is meant.
 
-use allocator::access::{Bearer, Identity};
 use api::kube::FRONT_PROXY_ISSUER;
+use ipam_types::access::{Bearer, Identity};
 
 use super::AccessControl;
 use super::issuer::{Issuer, SUBJECT_CLAIM};

@@ -6,21 +6,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use allocator::State;
-use allocator::access::TokenHash;
-use allocator::command::{Command, Envelope};
+use ipam_types::access::TokenHash;
+use ipam_types::command::{Command, Envelope};
 use ring::digest;
 use tokio::time::sleep;
 
 use crate::replica::Replica;
 use crate::text_file;
 
-/// The first state version that supports access control.
-const ACCESS_CONTROL_STATE_VERSION: u32 = 3;
 /// A marker file in the data directory, written once access control is enabled. A starting node has an older state at
 /// first, and without the marker it would conclude that access control is off.
 const SECURED_MARKER_FILE: &str = "access-control";
-/// The message in the log, in `/readyz` and in refusals while the state version is too old for access control.
-pub(super) const UPGRADE_NEEDED_MESSAGE: &str = "access control needs a newer state version, and until then this node accepts only the bootstrap token; run `ipamctl cluster upgrade` with it";
 /// The advice that is added to the error for an unreadable bootstrap token file. An operator may have deleted the file
 /// while the node still had its earlier data directory.
 const BOOTSTRAP_TOKEN_NEEDED_HINT: &str = "a node with a new data directory needs the file of --bootstrap-token-file, also after a \
@@ -120,24 +116,9 @@ impl BootstrapToken {
         self.hash.is_some()
     }
 
-    /// Whether `token` is the bootstrap token.
-    pub(super) fn matches(&self, token: &str) -> bool {
-        self.hash == Some(hash_token(token))
-    }
-
     /// Whether this node must refuse anonymous requests even if its state has no access control yet.
     pub(super) fn requires_access_control(&self) -> bool {
         self.was_secured || self.is_configured()
-    }
-
-    /// Whether a bootstrap token is configured, but access control cannot begin until `ipamctl cluster upgrade` raises
-    /// the state version.
-    pub(super) fn awaits_upgrade(&self, replica: &Replica) -> bool {
-        let applied = replica.applied();
-        self.is_configured()
-            && !self.was_secured
-            && applied.version() < ACCESS_CONTROL_STATE_VERSION
-            && applied.read(|state| state.cluster_id().is_some())
     }
 
     /// Creates the bootstrap token in the cluster, and writes the marker file once access control is on. Runs in the
@@ -174,19 +155,11 @@ impl BootstrapToken {
             tracing::info!("access control is on already; the bootstrap token is ignored");
             return;
         }
-        let mut is_reported = false;
         while !has_begun() {
-            if applied.version() >= ACCESS_CONTROL_STATE_VERSION {
-                let begin = Envelope::of_node(Command::AccessBegin { hash });
-                match replica.propose(begin, RAFT_REQUEST_TIMEOUT).await {
-                    Ok(_) => tracing::info!("access control is on"),
-                    Err(error) => {
-                        tracing::debug!(%error, "access control could not be enabled yet");
-                    }
-                }
-            } else if !is_reported && self.awaits_upgrade(replica) {
-                is_reported = true;
-                tracing::warn!("{UPGRADE_NEEDED_MESSAGE}");
+            let begin = Envelope::of_node(Command::AccessBegin { hash });
+            match replica.propose(begin, RAFT_REQUEST_TIMEOUT).await {
+                Ok(_) => tracing::info!("access control is on"),
+                Err(error) => tracing::debug!(%error, "access control could not be enabled yet"),
             }
             sleep(BOOTSTRAP_TOKEN_POLL_INTERVAL).await;
         }

@@ -1,9 +1,9 @@
 //! Identifies the users on whose behalf a kube-apiserver forwards requests. Their role bindings have the issuer
 //! `front-proxy`.
 
-use allocator::access::{self, Bearer};
 use api::kube::FRONT_PROXY_ISSUER;
 use api::problem::{Code, Problem};
+use ipam_types::access::{self, Bearer};
 
 use super::{AccessControl, CallerIdentity, ConnectionCredentials, ProxiedUser};
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use allocator::access::{Grant, Permission, PresentedCredential};
-use allocator::name::Name;
 use allocator::rules::VersionedRule;
 use allocator::state::Held;
+use ipam_types::access::{Grant, Permission, PresentedCredential};
+use ipam_types::name::Name;
 
 use crate::replica::active_tenants::Requester;
 
@@ -97,7 +97,7 @@ pub(crate) struct ProxiedUser {
 
 #[cfg(test)]
 mod tests {
-    use allocator::access::{Bearer, CredentialSpec, Role, TokenHash};
+    use ipam_types::access::{Bearer, CredentialSpec, Role, TokenHash};
 
     use super::*;
 

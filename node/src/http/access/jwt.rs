@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::slice;
 
-use allocator::access::{Bearer, Identity};
-use allocator::name::Name;
 use api::problem::{Code, Problem};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use futures::future::join_all;
+use ipam_types::access::{Bearer, Identity};
+use ipam_types::name::Name;
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{DecodingKey, Validation, decode};

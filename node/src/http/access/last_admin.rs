@@ -1,6 +1,6 @@
 //! Warns when a revocation or deletion removes the cluster's last admin credential.
 
-use allocator::access::{CredentialKind, CredentialSpec, CredentialView, Permission};
+use ipam_types::access::{CredentialKind, CredentialSpec, CredentialView, Permission};
 use raft_store::AppliedState;
 
 /// How many credentials are read each time the state's lock is taken.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use allocator::command::{Command, Envelope};
 use allocator::state::Held;
+use ipam_types::command::{Command, Envelope};
 use parking_lot::Mutex;
 use tokio::time::sleep;
 

@@ -30,13 +30,13 @@ mod watch_auth;
 use std::sync::Arc;
 
 use allocator::State;
-use allocator::access::TokenHash;
+use ipam_types::access::TokenHash;
 use raft_store::env::Env;
 use tokio::sync::{Notify, Semaphore};
 
 pub(super) use self::authenticate::ConnectionCredentials;
 pub(crate) use self::authorization::RequestAuthorization;
-use self::first_token::{BootstrapToken, UPGRADE_NEEDED_MESSAGE, hash_token};
+use self::first_token::{BootstrapToken, hash_token};
 pub use self::first_token::{BootstrapTokenError, bootstrap_token_if_needed};
 pub(crate) use self::identity::{CallerIdentity, ProxiedUser};
 pub use self::issuer::{InvalidIssuer, Issuer};
@@ -147,13 +147,8 @@ impl AccessControl {
 
     /// Warnings for `/readyz`.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        let upgrade = self
-            .awaits_upgrade()
-            .then(|| UPGRADE_NEEDED_MESSAGE.to_owned());
         let certificates = self.certificates.iter().filter_map(|keys| keys.warning());
-        upgrade
-            .into_iter()
-            .chain(certificates)
+        certificates
             .chain(self.issuers.warnings())
             .chain(self.sign_in.warnings())
     }
@@ -171,14 +166,7 @@ impl AccessControl {
 
     /// Whether requests are refused until access control is enabled.
     pub(super) fn refuses_until_secured(&self) -> bool {
-        self.allows_anonymous()
-            && self.first_token.requires_access_control()
-            && !self.awaits_upgrade()
-    }
-
-    /// Whether this node accepts only the bootstrap token, because the state version is too old for access control.
-    pub(super) fn awaits_upgrade(&self) -> bool {
-        self.first_token.awaits_upgrade(&self.replica)
+        self.allows_anonymous() && self.first_token.requires_access_control()
     }
 
     /// Generates a token, and returns it with its hash.

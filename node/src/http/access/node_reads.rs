@@ -1,7 +1,7 @@
 //! Read permissions of the `node` role: a host may read its own claims and the pools that it allocates from.
 
-use allocator::access::{NodeGrant, is_of_node};
-use allocator::name::{Name, Owner};
+use ipam_types::access::{NodeGrant, is_of_node};
+use ipam_types::name::{Name, Owner};
 use raft_store::AppliedState;
 
 /// The parts of a request that determine its authorization.

@@ -7,12 +7,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use allocator::answer::FieldProblem;
 use api::problem::{Code, Problem};
 use api::sign_in::{SignInExchange, SignInOptions, SignInProvider, SignedIn};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::future::join_all;
 use hyper::{Method, StatusCode};
+use ipam_types::answer::FieldProblem;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::{Notify, Semaphore};

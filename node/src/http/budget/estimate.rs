@@ -1,7 +1,7 @@
 //! Estimates the memory of a response that cannot be built in steps.
 
-use allocator::command::{ClaimRelease, Command, Conditional, Operation};
-use allocator::name::Name;
+use ipam_types::command::{ClaimRelease, Command, Conditional, Operation};
+use ipam_types::name::Name;
 use raft_store::AppliedState;
 
 use super::{LIST_ITEM_MEMORY_BYTES, OBJECT_RESERVATION_BYTES, POOL_RESERVATION_BYTES};

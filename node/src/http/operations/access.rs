@@ -1,8 +1,5 @@
 //! HTTP handlers for access control: single sign-on, tokens, role bindings and the caller's identity.
 
-use allocator::access::CredentialKind;
-use allocator::answer::Outcome;
-use allocator::command::Command;
 use api::problem::Viewer;
 use api::reply::Body;
 use api::requests::query::{self, Mutation, PassList};
@@ -11,6 +8,9 @@ use api::scalar::Time;
 use api::sign_in::SignInExchange;
 use api::views::{Binding, Role, Token, WhoAmI};
 use hyper::StatusCode;
+use ipam_types::access::CredentialKind;
+use ipam_types::answer::Outcome;
+use ipam_types::command::Command;
 
 use crate::http::access::last_admin_warning;
 use crate::http::answer::{self, HandlerResult};
@@ -23,7 +23,7 @@ pub(super) async fn whoami_show(server: &Server, call: ApiRequest) -> HandlerRes
     query::none(call.query())?;
     let identity = call.authorization.identity.as_deref();
     let document = WhoAmI {
-        access_control: !server.access().allows_anonymous() || server.access().awaits_upgrade(),
+        access_control: !server.access().allows_anonymous(),
         actor: identity.map(|identity| identity.actor.to_string()),
         roles: identity.map_or_else(Vec::new, |identity| {
             identity.grants().map(Role::from).collect()
@@ -117,7 +117,7 @@ async fn list_credentials<T: serde::Serialize>(
     server: &Server,
     call: &ApiRequest,
     kind: CredentialKind,
-    shown: impl Fn(&allocator::access::CredentialView) -> T,
+    shown: impl Fn(&ipam_types::access::CredentialView) -> T,
 ) -> HandlerResult {
     let list = PassList::parse(call.query(), kind)?;
     let page = read_page(

@@ -1,12 +1,12 @@
 //! HTTP handlers that list pools, claims and allocations across all tenants.
 
-use allocator::filter::TenantKey;
 use allocator::memory::ViewBytes;
 use allocator::state::Lists;
-use allocator::view::Page;
 use api::problem::Viewer;
 use api::requests::query::{self, AllocationListAll, ClaimListAll, PageKey, PoolListAll};
 use api::views::{Allocation, Claim, Pool};
+use ipam_types::filter::TenantKey;
+use ipam_types::view::Page;
 use serde::Serialize;
 
 use crate::http::answer::{self, HandlerResult};

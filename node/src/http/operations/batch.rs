@@ -1,13 +1,13 @@
 //! The HTTP handler for batches of claims and releases.
 
-use allocator::answer::Outcome;
-use allocator::command::{Command, Operation};
-use allocator::name::Name;
 use api::problem::{Problem, Viewer};
 use api::reply::{Body, OperationReply, Reply};
 use api::requests::query::Mutation;
 use api::requests::{Batch, RefusedOperations};
 use api::views::BatchResult;
+use ipam_types::answer::Outcome;
+use ipam_types::command::{Command, Operation};
+use ipam_types::name::Name;
 
 use crate::http::answer::{HandlerError, HandlerResult};
 use crate::http::call::ApiRequest;

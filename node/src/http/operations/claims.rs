@@ -2,15 +2,15 @@
 
 use std::cell::Cell;
 
-use allocator::answer::Outcome;
-use allocator::command::{self, ClaimRelease, Command};
-use allocator::name::Name;
 use api::headers::{IDEMPOTENCY_KEY, IF_REVISION};
 use api::problem::{Code, Problem, Viewer};
 use api::requests::query::{ClaimList, Consistency, Mutation, Reading, Release};
 use api::requests::{ClaimConfirm, ClaimCreate, ClaimPatch, ClaimRenew, ClaimRestore, Naming};
 use api::views::Claim;
 use hyper::StatusCode;
+use ipam_types::answer::Outcome;
+use ipam_types::command::{self, ClaimRelease, Command};
+use ipam_types::name::Name;
 
 use crate::http::answer::{self, HandlerResult};
 use crate::http::call::ApiRequest;

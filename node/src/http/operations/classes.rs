@@ -1,12 +1,12 @@
 //! HTTP handlers that create, read, edit and delete classes.
 
-use allocator::command::Command;
 use api::headers::IF_REVISION;
 use api::problem::Viewer;
 use api::requests::query::{ClassList, Mutation, Reading};
 use api::requests::{ClassCreate, ClassPatch};
 use api::views::Class;
 use hyper::StatusCode;
+use ipam_types::command::Command;
 
 use crate::http::answer::{self, HandlerResult};
 use crate::http::call::ApiRequest;

@@ -1,6 +1,5 @@
 //! HTTP handlers for cluster administration: status, membership changes, upgrades and the state digest.
 
-use allocator::answer::FieldProblem;
 use api::problem::{Problem, Viewer};
 use api::requests::query::{self, Mutation, Reading};
 use api::requests::{ClockAdvance, MemberAdd, path};
@@ -8,6 +7,7 @@ use api::scalar::{Hex128, Time};
 use api::views::{BackupStatus, Cluster, Digest, Member, MemberRole, Rebuild};
 use axum::response::Response;
 use hyper::StatusCode;
+use ipam_types::answer::FieldProblem;
 use raft_store::DigestAnswer;
 
 use crate::http::answer::{self, HandlerResult, RevisionHeaders};

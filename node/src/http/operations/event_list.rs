@@ -94,7 +94,7 @@ fn event_page_without_items(
         }),
         restores: state.restores().iter().map(EventRestore::from).collect(),
         time_corrections: corrections.map(TimeCorrection::from).collect(),
-        warning: ahead_ms.and_then(|ahead| time_ahead_warning(ahead, state.version())),
+        warning: ahead_ms.and_then(time_ahead_warning),
         revision: state.revision(),
     })
 }

@@ -1,13 +1,13 @@
 //! HTTP handlers that open a watch, a stream of server-sent events.
 
-use allocator::answer::Rejection;
-use allocator::name::Name;
-use allocator::view::EventId;
 use api::headers::LAST_EVENT_ID;
 use api::problem::{Problem, Viewer};
 use api::requests::query::{Reading, Watch};
 use hyper::StatusCode;
 use hyper::header::{CACHE_CONTROL, HeaderValue};
+use ipam_types::answer::Rejection;
+use ipam_types::name::Name;
+use ipam_types::view::EventId;
 
 use crate::http::access::WatchAuth;
 use crate::http::answer::{self, HandlerResult, RevisionHeaders};

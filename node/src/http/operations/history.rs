@@ -1,17 +1,17 @@
 //! HTTP handlers for the allocation history, the change logs and the audit log.
 
 use allocator::State;
-use allocator::answer::Rejection;
-use allocator::history::{self, ChangeLogKey, HoldingView};
-use allocator::name::Name;
 use allocator::state::Lists;
-use allocator::view::Page;
 use api::problem::Viewer;
 use api::requests::query::{ChangeList, ChangeLog, HistoryList};
 use api::scalar::Time;
 use api::views::{Change, HistoryGap, HistoryPage, Holding, ListOf, ObjectChange, Shown};
 use axum::response::Response;
 use hyper::StatusCode;
+use ipam_types::answer::Rejection;
+use ipam_types::history::{self, ChangeLogKey, HoldingView};
+use ipam_types::name::Name;
+use ipam_types::view::Page;
 use serde::Serialize;
 
 use crate::http::answer::{self, HandlerResult, ListPage};

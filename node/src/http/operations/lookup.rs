@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 
 use allocator::State;
-use allocator::answer::Rejection;
-use allocator::filter::PoolFilter;
-use allocator::history::{Moment, PastError, PastView};
 use allocator::memory::PAGE_VIEW_BYTES;
-use allocator::name::Name;
-use allocator::prefix::Prefix;
-use allocator::view::LookupView;
 use api::problem::{Problem, Viewer};
 use api::requests::{path, query};
 use api::scalar::Time;
 use api::views::{Lookup, redated_warning};
 use hyper::StatusCode;
+use ipam_types::answer::Rejection;
+use ipam_types::filter::PoolFilter;
+use ipam_types::history::{Moment, PastError, PastView};
+use ipam_types::name::Name;
+use ipam_types::prefix::Prefix;
+use ipam_types::view::LookupView;
 
 use crate::http::answer::{self, HandlerError, HandlerResult};
 use crate::http::budget::OBJECT_RESERVATION_BYTES;
@@ -225,7 +225,7 @@ fn historical_lookup_views(
 
 /// Returns a warning if the events around `at_ms` may have wrong timestamps.
 fn wrong_timestamp_warning(state: &State, at_ms: u64, ahead_ms: Option<u64>) -> Option<String> {
-    if let Some(warning) = ahead_ms.and_then(|ahead| time_ahead_warning(ahead, state.version())) {
+    if let Some(warning) = ahead_ms.and_then(time_ahead_warning) {
         return Some(format!("The answer may be wrong: {warning}"));
     }
     state.uncertain_correction(at_ms).map(redated_warning)

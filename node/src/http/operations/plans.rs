@@ -1,13 +1,13 @@
 //! HTTP handlers that change the address plan, free aliases, and grow, hand over, rename and move claims.
 
-use allocator::command::Command;
-use allocator::name::Name;
 use api::problem::{Code, Problem, Viewer};
 use api::requests::query::Mutation;
 use api::requests::{
     ClaimGrow, ClaimHandover, ClaimMove, ClaimRename, PlanTarget, PoolInsert, PoolMerge, PoolMove,
     PoolRename, PoolResize, PoolSplit,
 };
+use ipam_types::command::Command;
+use ipam_types::name::Name;
 
 use crate::http::answer::HandlerResult;
 use crate::http::call::ApiRequest;

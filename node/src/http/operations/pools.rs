@@ -1,7 +1,5 @@
 //! HTTP handlers that create, read, edit and delete pools.
 
-use allocator::answer::Rejection;
-use allocator::command::Command;
 use api::headers::IF_REVISION;
 use api::problem::{Problem, Viewer};
 use api::requests::query::{self, Mutation, PoolCreation, PoolDelete, PoolList, Reading};
@@ -9,6 +7,8 @@ use api::requests::{PoolCreate, PoolPatch};
 use api::scalar::{Cidr, Decimal};
 use api::views::{Free, Pool, PoolCells, PoolMap, PoolTree};
 use hyper::StatusCode;
+use ipam_types::answer::Rejection;
+use ipam_types::command::Command;
 
 use crate::http::answer::{self, HandlerError, HandlerResult};
 use crate::http::budget::estimate_bulk_response_bytes;

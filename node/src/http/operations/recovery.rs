@@ -1,12 +1,12 @@
 //! HTTP handlers for the recovery after a restore from backup: status, hosts' reports and reopening pools.
 
-use allocator::command::Command;
 use api::problem::Viewer;
 use api::requests::RecoveryReport;
 use api::requests::query::{Mutation, Reading};
 use api::scalar::Hex128;
 use api::views::{HostReport, Recovery, RestoredTail, TenantRecovery};
 use hyper::StatusCode;
+use ipam_types::command::Command;
 
 use crate::http::answer::{self, HandlerResult};
 use crate::http::call::ApiRequest;
@@ -53,7 +53,7 @@ pub(super) async fn tenant_recovery_show(server: &Server, call: ApiRequest) -> H
             }),
             cluster_id: state.cluster_id().map(Hex128),
             hosts: hosts.map(|(node, one)| HostReport::of(node, one)).collect(),
-            roll_call: (state.version() >= 6).then(|| state.has_roll_call(&tenant)),
+            roll_call: Some(state.has_roll_call(&tenant)),
             waiting_for: awaited.iter().map(ToString::to_string).collect(),
         })
     })

@@ -1,12 +1,12 @@
 //! HTTP handlers that create, read, edit and delete tenants.
 
-use allocator::command::Command;
 use api::headers::IF_REVISION;
 use api::problem::Viewer;
 use api::requests::query::{Mutation, Reading, TenantList};
 use api::requests::{TenantCreate, TenantPatch};
 use api::views::Tenant;
 use hyper::StatusCode;
+use ipam_types::command::Command;
 
 use crate::http::access::CallerIdentity;
 use crate::http::answer::{self, HandlerResult};

@@ -1,11 +1,11 @@
 //! The HTTP handler that corrects the cluster's wall time when it is ahead of the hosts' clocks.
 
-use allocator::command::Command;
 use api::problem::{Problem, Viewer};
 use api::requests::query::{Consistency, Mutation, Reading};
 use api::scalar::Time;
 use api::views::TimeCorrected;
 use hyper::StatusCode;
+use ipam_types::command::Command;
 
 use crate::http::answer::{self, HandlerResult};
 use crate::http::call::ApiRequest;
@@ -19,16 +19,8 @@ pub(super) async fn time_correct(server: &Server, call: ApiRequest) -> HandlerRe
         consistency: Consistency::Linearizable,
         max_staleness_ms: None,
     };
-    let read_fn = |state: &allocator::State| {
-        let correction = state.time_corrections().last().copied();
-        Ok((state.version(), correction))
-    };
-    let ((version, before), _) = read_state(server, &call, reading, Viewer::Admin, read_fn).await?;
-    if version < Command::TimeCorrect.since() {
-        let detail =
-            "Correcting the time needs state version 4: run `ipamctl cluster upgrade` first.";
-        return Err(Problem::version_refused(detail.to_owned()).into());
-    }
+    let read_fn = |state: &allocator::State| Ok(state.time_corrections().last().copied());
+    let (before, _) = read_state(server, &call, reading, Viewer::Admin, read_fn).await?;
     let replica = server.replica();
     let known = replica
         .majority_wall_time_ms()
@@ -36,7 +28,7 @@ pub(super) async fn time_correct(server: &Server, call: ApiRequest) -> HandlerRe
     let (now_ms, ahead_ms) = known.ok_or_else(Problem::no_leader)?;
     let written = propose_command(server, &call, Command::TimeCorrect, dry_run).await?;
     written.to_reply(Viewer::Admin)?;
-    let ((_, after), stamp) = read_state(server, &call, reading, Viewer::Admin, read_fn).await?;
+    let (after, stamp) = read_state(server, &call, reading, Viewer::Admin, read_fn).await?;
     let step_ms = match after.filter(|_| after != before) {
         Some(correction) => correction.step_ms,
         None if dry_run => ahead_ms,

@@ -14,9 +14,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use allocator::memory::PAGE_VIEW_BYTES;
-use allocator::view::EventId;
-use allocator::watch::EventFilter;
 use bytes::Bytes;
+use ipam_types::view::EventId;
+use ipam_types::watch::EventFilter;
 use parking_lot::Mutex;
 use raft_store::AppliedState;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};

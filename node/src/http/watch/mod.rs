@@ -10,9 +10,9 @@ mod stream;
 
 use std::sync::Arc;
 
-use allocator::view::EventId;
-use allocator::watch::EventFilter;
 use axum::body::Body;
+use ipam_types::view::EventId;
+use ipam_types::watch::EventFilter;
 
 use self::page::WatchEventFilter;
 use self::stream::Watcher;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use allocator::view::EventId;
-use allocator::watch::{EventFilter, WatchedEvent};
 use api::problem::Viewer;
 use api::views::WatchEvent;
 use bytes::Bytes;
+use ipam_types::view::EventId;
+use ipam_types::watch::{EventFilter, WatchedEvent};
 use parking_lot::Mutex;
 
 use crate::http::page_size::page_memory_bytes;

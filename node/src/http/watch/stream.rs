@@ -3,10 +3,10 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use allocator::view::EventId;
 use api::problem::Problem;
 use api::views::WatchEvent;
 use bytes::Bytes;
+use ipam_types::view::EventId;
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep_until};
 

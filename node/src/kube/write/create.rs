@@ -1,16 +1,16 @@
 //! The verb create, and the checks of a claim's name against retained blocks and other namespaces.
 
 use allocator::State;
-use allocator::answer::Outcome;
-use allocator::command::{ClaimSpec, Command, Manager, PoolSpec};
-use allocator::manager_keys;
-use allocator::view::ClaimView;
 use api::kube::metadata::{self, ClaimIdentity};
 use api::kube::saved::Saved;
 use api::kube::{Status, Subject, ip_allocation, schema};
 use api::problem::Code;
 use axum::response::Response;
 use hyper::{Method, StatusCode};
+use ipam_types::answer::Outcome;
+use ipam_types::command::{ClaimSpec, Command, Manager, PoolSpec};
+use ipam_types::manager_keys;
+use ipam_types::view::ClaimView;
 use serde_json::Value;
 
 use super::message::{
@@ -24,9 +24,6 @@ use crate::kube::resource::{KubeObjectRecord, ResourceKind};
 
 /// The letters of a generated name: as in Kubernetes, without vowels and without digits that look like them.
 const GENERATED_NAME_ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
-
-/// The first state version that stores a manager.
-const MANAGER_STATE_VERSION: u32 = 6;
 
 pub(in crate::kube) async fn handle_create(
     request: &KubeRequest<'_>,
@@ -84,10 +81,10 @@ pub(super) async fn create_object(
         claim = Some(spec.name.clone());
         is_of_class = spec.class().is_some();
     } else if let Command::PoolCreate(spec) = &mut command {
-        spec.manager = manager_to_request(
-            spec,
-            request.server.replica().applied().read(State::version),
-        );
+        // Unlike an `IPClaim`, an `IPPool` has no label or annotation that declares Kubernetes as its manager.
+        spec.manager = manager_keys::pool_manager(spec)
+            .is_none()
+            .then_some(Manager::Kubernetes);
     }
     let outcome = propose_and_log_outcome(request, command, request.query.is_dry_run()?).await;
     let outcome = outcome.map_err(|problem| match problem.known_code() {
@@ -115,14 +112,6 @@ pub(super) async fn create_object(
         }
         _ => status,
     })
-}
-
-/// Returns the manager to set on a pool that is created as an `IPPool`: Kubernetes, unless the pool has another manager
-/// or the state version is too old. Unlike an `IPClaim`, an `IPPool` has no label or annotation that declares
-/// Kubernetes as its manager.
-fn manager_to_request(spec: &PoolSpec, state_version: u32) -> Option<Manager> {
-    (state_version >= MANAGER_STATE_VERSION && manager_keys::pool_manager(spec).is_none())
-        .then_some(Manager::Kubernetes)
 }
 
 /// Returns the 409 for a new claim that differs from the earlier claim of its name, whose block is still retained.
@@ -200,23 +189,4 @@ fn require_same_namespace(
     Err(subject.conflict(&format!(
         "its name in ipamd, {name}, is taken by a claim outside this namespace; use another name"
     )))
-}
-
-#[cfg(test)]
-mod tests {
-    use allocator::name::Name;
-    use api::requests::PoolCreate;
-
-    use super::*;
-
-    #[test]
-    fn a_new_pool_names_no_manager_before_the_state_can_store_one() {
-        let body = br#"{"name": "lan", "cidrs": ["10.3.0.0/24"]}"#;
-        let Ok(Command::PoolCreate(spec)) = PoolCreate::parse(body, &Name::new("acme").unwrap())
-        else {
-            panic!("the request creates a pool");
-        };
-        assert_eq!(manager_to_request(&spec, 5), None);
-        assert_eq!(manager_to_request(&spec, 6), Some(Manager::Kubernetes));
-    }
 }

@@ -1,6 +1,5 @@
 //! The verbs delete and deletecollection.
 
-use allocator::answer::Outcome;
 use api::kube::Status;
 use api::kube::options::{Deletion, ReleasedBlocks};
 use api::kube::translate::Paths;
@@ -9,6 +8,7 @@ use api::requests::query::Consistency;
 use axum::response::Response;
 use futures::future::join_all;
 use hyper::StatusCode;
+use ipam_types::answer::Outcome;
 use serde_json::{Value, json};
 
 use super::message::kube_object_name;

@@ -1,9 +1,9 @@
-//! Keeps the [legacy keys](allocator::manager_keys) that an edit drops without naming them.
+//! Keeps the [legacy keys](ipam_types::manager_keys) that an edit drops without naming them.
 //!
 //! An edit is sent as the difference between the current and the updated object. If a client replaces the object and
 //! omits such a key, that would look like an explicit removal.
 
-use allocator::manager_keys::{CLAIM_KEYS, POOL_KEYS, TAKEN_FROM_ANNOTATION};
+use ipam_types::manager_keys::{CLAIM_KEYS, POOL_KEYS};
 use serde_json::Value;
 
 use crate::kube::resource::KubeObjectRecord;
@@ -16,11 +16,9 @@ pub(super) fn keep_legacy_keys(
     updated: &mut Value,
     patch: Option<&Value>,
 ) -> Vec<String> {
-    let (keys, mark) = match record {
-        // Also keep a pool's `ipamd/taken-from` annotation. Before state version 6, only that annotation records that
-        // the pool has taken over claims from another pool.
-        KubeObjectRecord::Pool(_) => (POOL_KEYS, Some(TAKEN_FROM_ANNOTATION)),
-        KubeObjectRecord::Claim(_) => (CLAIM_KEYS, None),
+    let keys = match record {
+        KubeObjectRecord::Pool(_) => POOL_KEYS,
+        KubeObjectRecord::Claim(_) => CLAIM_KEYS,
         KubeObjectRecord::Class(_)
         | KubeObjectRecord::Allocation(_)
         | KubeObjectRecord::Slice(..)
@@ -28,7 +26,7 @@ pub(super) fn keep_legacy_keys(
         | KubeObjectRecord::Worker(_) => return Vec::new(),
     };
     let labels = keys.labels.iter().map(|(key, _)| ("labels", *key));
-    let annotations = keys.annotations.iter().map(|(key, _)| *key).chain(mark);
+    let annotations = keys.annotations.iter().map(|(key, _)| *key);
     let mut warnings = Vec::new();
     for (field, key) in labels.chain(annotations.map(|key| ("annotations", key))) {
         let pointer = format!("/metadata/{field}/{}", key.replace('/', "~1"));

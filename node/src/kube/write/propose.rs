@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use allocator::answer::Outcome;
-use allocator::command::Command;
 use api::kube::{Status, options};
 use api::problem::{Code, Problem, Viewer};
 use api::requests::query::Consistency;
+use ipam_types::answer::Outcome;
+use ipam_types::command::Command;
 use serde_json::Value;
 
 use super::message::kube_object_name;

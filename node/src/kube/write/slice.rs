@@ -6,21 +6,22 @@
 
 use std::collections::BTreeMap;
 
-use allocator::answer::Outcome;
-use allocator::command::{BATCH_OPERATIONS_MAX, ClaimRelease, ClaimSpec, Command};
-use allocator::filter::AllocationFilter;
-use allocator::name::{Name, Owner};
-use allocator::slice::{
-    ClusterChanges, SLICE_CLUSTERS_MAX, SLICE_GRACE_SECONDS, SliceRecord, SliceVersion, SliceWrite,
-};
-use allocator::view::{AllocationView, Phase, PoolView};
-use allocator::{State, manager_keys};
+use allocator::State;
 use api::kube::slice_manifest::{SUBNET_SIZE_DEFAULT, SliceManifest};
 use api::kube::translate::{Paths, Translation};
 use api::kube::{Status, Subject, slice_config, slice_ipam, worker_slice_config};
 use api::problem::{Code, Problem};
 use api::requests::query::Consistency;
 use api::requests::{ClaimCreate, Naming, PoolCreate, PoolPatch};
+use ipam_types::answer::Outcome;
+use ipam_types::command::{BATCH_OPERATIONS_MAX, ClaimRelease, ClaimSpec, Command};
+use ipam_types::filter::AllocationFilter;
+use ipam_types::manager_keys;
+use ipam_types::name::{Name, Owner};
+use ipam_types::slice::{
+    ClusterChanges, SLICE_CLUSTERS_MAX, SLICE_GRACE_SECONDS, SliceRecord, SliceVersion, SliceWrite,
+};
+use ipam_types::view::{AllocationView, Phase, PoolView};
 use serde_json::Value;
 
 use super::propose::{is_revision_conflict, propose_and_log_outcome};

@@ -1,6 +1,6 @@
 //! Tests that malformed data from a peer closes its connection and has no other effect.
 
-use allocator::command::{Command, Envelope};
+use ipam_types::command::{Command, Envelope};
 use raft_store::codec::EncodedCommand;
 
 use super::*;

@@ -1,6 +1,6 @@
 //! Tests of the encoding of the peer protocol's requests and replies.
 
-use allocator::command::Command;
+use ipam_types::command::Command;
 use proptest::prelude::*;
 use raft_store::codec::{self, PayloadRecord};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use allocator::command::{ClaimRelease, Command};
-use allocator::view::Phase;
+use ipam_types::command::{ClaimRelease, Command};
+use ipam_types::view::Phase;
 use raft_store::BackgroundOptions;
 use tokio::time::Instant;
 

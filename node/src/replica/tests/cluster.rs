@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
-use allocator::answer::{Outcome, Rejection};
-use allocator::command::{
+use ipam_types::answer::{Outcome, Rejection};
+use ipam_types::command::{
     ClaimSpec, Command, Envelope, PoolCidr, PoolRef, PoolSource, PoolSpec, Quota, TenantSpec,
 };
-use allocator::name::{Labels, Name};
+use ipam_types::name::{Labels, Name};
 use raft_store::checkpoint::MemoryBackend;
 use raft_store::env::{Core, CoreHandle, Env, Fs, Next, RealEnv, Wakeup};
 use raft_store::{BackgroundOptions, IdentityError, OpenError, StoreOptions};

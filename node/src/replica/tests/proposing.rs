@@ -3,8 +3,8 @@
 use std::assert_matches;
 use std::time::Duration;
 
-use allocator::answer::Outcome;
 use futures::future::join_all;
+use ipam_types::answer::Outcome;
 use raft_store::BackgroundOptions;
 use tokio::time::Instant;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use allocator::view::EventId;
-use allocator::watch::{EventFilter, WatchedEvent};
 use futures::future::join_all;
+use ipam_types::view::EventId;
+use ipam_types::watch::{EventFilter, WatchedEvent};
 use raft_store::{AppliedState, BackgroundOptions, StoreStats};
 use tokio::time::Instant;
 

@@ -90,13 +90,6 @@ test("a role that is limited to pools gets no proposed VLAN domain, which the no
   assert.ok(bodies.every((body) => !body.vlanDomain && !body.vlanRanges));
 });
 
-test("before state version 7, a VLAN is a label", async () => {
-  const expected = "site b 10.1.0.0/16\nsubnet a 10.1.0.0/24 in b vlan 10 via 10.1.0.1";
-  const bodies = await check("b 10.1.0.0/16\na 10.1.0.0/24 10", expected, { ...FORM, hasVlanField: false });
-  assert.ok(bodies.every((body) => !body.vlan && !body.vlanDomain && !body.vlanRanges));
-  assert.equal(bodies[1].labels.vlan, "10");
-});
-
 test("a range called DHCP range is one, and may have fixed hosts", () =>
   check(
     "IP,Name\n10.2.20.0/24,lan\n10.2.20.100-10.2.20.199,DHCP range\n10.2.20.150,printer",

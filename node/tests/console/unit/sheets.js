@@ -20,7 +20,7 @@ export async function plan(grids, options = {}) {
   const sheets = proposeSheets(grids, "");
   const problem = sheets.map((sheet) => findProblem(sheet, sheets)).find(Boolean);
   if (problem) return { rows: [], lines: [`${problem.needsCommand ? "ipamctl" : "question"}: ${problem.text}`] };
-  const { rows } = await planImport(sheets, { pools: [], hasVlanField: true, ...options });
+  const { rows } = await planImport(sheets, { pools: [], ...options });
   return { rows, lines: rows.map(describe) };
 }
 

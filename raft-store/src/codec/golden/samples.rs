@@ -183,7 +183,7 @@ impl<'de> Deserializer<'de> for &mut SampleDeserializer {
         name: &'static str,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        // `allocator::versioned` marks a versioned field with a newtype such as `+2`.
+        // `ipam_types::versioned` marks a versioned field with a newtype such as `+2`.
         if !name.starts_with('+') {
             return visitor.visit_newtype_struct(self);
         }

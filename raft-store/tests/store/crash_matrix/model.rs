@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use allocator::State;
-use allocator::command::Position;
+use ipam_types::command::Position;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use openraft::{EntryPayload, RaftLogReader};
 use raft_store::checkpoint::AppliedBackend;

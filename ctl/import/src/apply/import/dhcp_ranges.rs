@@ -11,7 +11,7 @@ use super::report::RowOutcome;
 use super::run::ImportRun;
 use crate::facts::Addresses;
 use crate::facts::origin::SourceLine;
-use crate::inventory::dhcp_ranges::{PoolDhcpRanges, supports_ranges_and_routers};
+use crate::inventory::dhcp_ranges::PoolDhcpRanges;
 use crate::plan::settings::RANGES_FIELD;
 use crate::plan::step::RowRef;
 use crate::text::address::AddressSpan;
@@ -45,9 +45,7 @@ impl ImportRun<'_> {
                 .flat_map(|it| it.without(present.iter().copied()))
                 .collect();
             let claims = self.claims_of_range(range).await?;
-            let obstacle = if !supports_ranges_and_routers(&pool) {
-                Some("the cluster is older than state version 6".to_owned())
-            } else if !claims.is_empty() {
+            let obstacle = if !claims.is_empty() {
                 Some(format!(
                     "claims of an earlier import stand for it. To convert them, run {}",
                     conversion_commands(&pool, &range.space, all, &claims)

@@ -59,9 +59,6 @@ impl ImportRun<'_> {
         for warning in planner.warnings(&facts, &hosts) {
             self.progress.note(&warning);
         }
-        for step in planner.range_reservations(&facts, &hosts, rows.start) {
-            self.apply_step(step).await?;
-        }
         self.finish_batches().await
     }
 

@@ -4,7 +4,6 @@ mod batches;
 mod dhcp_ranges;
 mod draining;
 mod existing;
-mod exported_pool;
 mod hosts;
 mod pools;
 mod refused;

@@ -7,7 +7,6 @@ use client::Answer;
 use ctl_core::failure::CliError;
 use ctl_core::pool_notes::next_hop_warning;
 
-use super::exported_pool;
 use super::report::RowOutcome;
 use super::run::ImportRun;
 use crate::plan::step::RowRef;
@@ -53,12 +52,12 @@ impl ImportRun<'_> {
             .parent
             .as_ref()
             .is_some_and(|parent| self.dry_run_pools.contains(&parent.name));
-        let is_exact =
-            pool.resolved_cidrs.is_empty() || self.support.cluster_accepts_exports().await?;
-        if let (false, Some(parent)) = (is_exact && !pool.resolved_cidrs.is_empty(), &pool.parent) {
+        if let Some(parent) = &pool.parent
+            && pool.resolved_cidrs.is_empty()
+        {
             self.draining.suspend(&parent.to_string()).await?;
         }
-        let mut answer = self.send_pool_create(pool, is_exact).await;
+        let mut answer = self.client.pool_create(self.tenant, pool).await;
         if let Err(client::Error::Refused(problem)) = &answer {
             let blocks = pool.cidrs.iter().map(|one| &one.cidr).chain(&pool.cidr);
             let operations = self
@@ -70,7 +69,7 @@ impl ImportRun<'_> {
                     operations,
                 };
                 self.client.batch_apply(self.tenant, &batch).await?;
-                answer = self.send_pool_create(pool, is_exact).await;
+                answer = self.client.pool_create(self.tenant, pool).await;
             }
         }
         if !is_dry {
@@ -136,17 +135,5 @@ impl ImportRun<'_> {
             self.dry_run_pools.insert(pool.name.clone());
         }
         Ok(())
-    }
-
-    async fn send_pool_create(
-        &self,
-        pool: &PoolCreate,
-        is_exact: bool,
-    ) -> Result<Answer<Pool>, client::Error> {
-        if is_exact {
-            self.client.pool_create(self.tenant, pool).await
-        } else {
-            exported_pool::create_exported_pool(&self.client, self.tenant, pool).await
-        }
     }
 }

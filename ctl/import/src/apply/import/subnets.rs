@@ -14,7 +14,6 @@ use super::report::RowOutcome;
 use super::run::ImportRun;
 use crate::facts::origin::SourceLine;
 use crate::facts::servers::SubnetFact;
-use crate::inventory::dhcp_ranges::supports_ranges_and_routers;
 use crate::plan::settings::{RANGES_FIELD, Setting, differing_settings};
 use crate::plan::step::{ImportStep, RowRef};
 use crate::text::address::AddressSpan;
@@ -61,9 +60,6 @@ impl ImportRun<'_> {
             let is_new =
                 seen.insert(subnet.prefix) && self.report.outcome(row) == Some(RowOutcome::Created);
             for setting in differing_settings(subnet, Some(pool)) {
-                if setting.field == RANGES_FIELD && !supports_ranges_and_routers(pool) {
-                    continue;
-                }
                 if setting.is_contradicted && !is_new && !self.import.update {
                     self.record_different(&location, setting.field)?;
                 } else if self.edit_pool(&location, pool, &setting).await? {

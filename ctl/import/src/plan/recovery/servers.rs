@@ -14,7 +14,6 @@ use crate::facts::server_hosts::{MergedHost, merge_hosts, merge_hosts_if};
 use crate::facts::servers::{HostFact, HostSource, ServerFacts, SubnetFact};
 use crate::facts::{Fact, Item, Subject};
 use crate::inventory::claims::{ClaimSummary, Inventory};
-use crate::inventory::dhcp_ranges::supports_ranges_and_routers;
 use crate::inventory::pools::is_host_address;
 use crate::plan::options::PlanOptions;
 use crate::plan::settings::{RANGES_FIELD, Setting, differing_settings};
@@ -154,7 +153,7 @@ impl ServerFacts {
                     "{at}: the backup lacks the DHCP ranges {} of {prefix}, or a part of them",
                     ranges.join(", ")
                 );
-                if self.is_published(at) && pools.iter().copied().all(supports_ranges_and_routers) {
+                if self.is_published(at) {
                     let pool = if on_link.is_empty() {
                         "recover its pool from a table with --keep-closed, and "
                     } else {

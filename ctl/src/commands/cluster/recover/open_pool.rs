@@ -2,7 +2,6 @@
 
 use std::io::{self, IsTerminal};
 
-use api::views::RestoredTail;
 use ctl_core::args::DryRun;
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
@@ -39,10 +38,7 @@ pub(in crate::commands) async fn require_pool_may_open(
     // lack the permission, or the pool may be waiting for its controllers.
     let (trial, patch) = (client.with_dry_run(), json!({ "drain": false }));
     trial.pool_edit(tenant, name, &patch, None).await?;
-    let tail = match recovery.tail {
-        Some(tail) => Some(tail),
-        None => read_tail_of_cluster(context).await?,
-    };
+    let tail = recovery.tail;
     let marked_time = tail.as_ref().and_then(|it| it.complete_until);
     // In a dry run or without a terminal, assume the answer `no`, because scripts written for 0.6.0 do not pass
     // `--kept-serving`.
@@ -56,18 +52,4 @@ pub(in crate::commands) async fn require_pool_may_open(
         ));
     }
     Ok(())
-}
-
-/// Reads the end of the restored state from the cluster-wide recovery status, the only place where a node of 0.6.0
-/// shows it. That needs permission to read all tenants; without it, this function warns and returns `None`.
-async fn read_tail_of_cluster(context: &Context) -> Result<Option<RestoredTail>, CliError> {
-    match context.client.recovery_show().await {
-        Err(client::Error::Refused(problem)) if problem.status == 403 => {
-            output::note(
-                "warning: this token cannot read whether the backup has later entries than the restored state; an administrator can check that with 'ipamctl cluster recover --end --dry-run'",
-            );
-            Ok(None)
-        }
-        answer => Ok(answer?.body.tail),
-    }
 }

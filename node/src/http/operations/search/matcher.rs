@@ -2,11 +2,11 @@
 
 use std::fmt::Write;
 
-use allocator::prefix::{Address, InvalidPrefix, Prefix};
 use allocator::search::Seen;
 use api::host_labels::{MAC_LABEL, macs_in_label, parse_mac};
 use api::requests::path::block;
 use api::vlan::KEY as VLAN_KEY;
+use ipam_types::prefix::{Address, InvalidPrefix, Prefix};
 use memchr::memmem::Finder;
 use unicode_normalization::char::{decompose_compatible, is_combining_mark};
 

@@ -9,13 +9,13 @@ use std::hash::{BuildHasher, RandomState};
 use std::thread;
 
 use allocator::State;
-use allocator::listing::PageError;
-use allocator::name::Name;
 use allocator::search::{SearchCursor, Searched, Seen};
 use allocator::state::SearchedHistory;
 use api::problem::{Problem, Viewer};
 use api::requests::query::{Search, SearchKey};
 use api::views::SearchHit;
+use ipam_types::listing::PageError;
+use ipam_types::name::Name;
 use raft_store::AppliedState;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;

@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -12,6 +11,7 @@ use chaos::report::print_result_line;
 use chaos::sim::{self, Scenario, SimulationFailure, SimulationOutcome, SimulationStats};
 use clap::Args;
 use cluster_tests::requirements::print_uncaptured;
+use parking_lot::Mutex;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
@@ -70,6 +70,10 @@ thread_local! {
 }
 
 pub(super) fn run_sim_command(arguments: &SimulateArgs) -> Result<()> {
+    anyhow::ensure!(
+        cfg!(tokio_unstable),
+        "this build cannot repeat a world from its seed, because it lacks `--cfg tokio_unstable`: unset RUSTFLAGS, or add that flag"
+    );
     print_seed_on_panic();
     enable_planted_bug(arguments.planted.as_deref())?;
     if let Some(filter) = &arguments.log {
@@ -101,7 +105,7 @@ pub(super) fn run_sim_command(arguments: &SimulateArgs) -> Result<()> {
                     }
                     let seed = first + number;
                     let ended = simulate_seed(seed, arguments);
-                    let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut total = total.lock();
                     total.worlds += 1;
                     match ended {
                         Ok(outcome) => total.add(&outcome.stats),
@@ -125,7 +129,7 @@ pub(super) fn run_sim_command(arguments: &SimulateArgs) -> Result<()> {
             });
         }
     });
-    let total = total.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let total = total.into_inner();
     print_result_line(&format!(
         "{} worlds of {} s\n{}\nfewest claims acknowledged in a world: {}",
         total.worlds,
@@ -153,7 +157,7 @@ fn enable_planted_bug(name: Option<&str>) -> Result<()> {
 }
 
 fn has_any_seed_failed(total: &Mutex<SimulationTotals>) -> bool {
-    let total = total.lock().unwrap_or_else(PoisonError::into_inner);
+    let total = total.lock();
     !total.failed.is_empty()
 }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use ipam_types::command::{FormerUse, Range, Strategy};
 use ipam_types::lifecycle::ReclaimPolicy;
-use ipam_types::manager_keys::{self, LegacyKey};
+use ipam_types::manager_keys::LegacyKey;
 use ipam_types::prefix::Family;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -209,17 +209,13 @@ pub fn keep_automatic_exclusions(pool: &Value, patch: &mut Document) {
 
 /// Whether the server has added this entry of the pool's `exclude`, for a former gateway, network or broadcast address.
 pub fn is_automatic_exclusion(pool: &Value, exclusion: &Value) -> bool {
-    let Some(former) = pool["status"]["formerAddresses"].as_array() else {
-        // Before state version 6, a pool has no `formerAddresses`, so recognize an automatic exclusion by its `reason`.
-        return exclusion["reason"]
-            .as_str()
-            .and_then(manager_keys::former_use_of_reason)
-            .is_some();
-    };
+    let former = pool["status"]["formerAddresses"]
+        .as_array()
+        .into_iter()
+        .flatten();
     let range = range_of_entry(exclusion);
     let is_there = |one: &&Value| range_of_entry(one) == range;
     let marks = former
-        .iter()
         .filter(is_there)
         .filter(|it| it["was"] != FormerUse::DhcpRange.as_str());
     // If a user has excluded the same address, the server's entry is the later one.

@@ -8,6 +8,7 @@
 mod clients;
 pub mod examples;
 mod reference;
+mod shared;
 
 use std::collections::BTreeMap;
 
@@ -27,7 +28,7 @@ pub const DOCUMENT: &str = include_str!("../openapi.json");
 
 /// Generates the document from the code, with a final newline.
 pub fn generate() -> String {
-    let document = json!({
+    let mut document = json!({
         "openapi": "3.1.0",
         "info": {
             "title": "ipamd",
@@ -46,6 +47,7 @@ pub fn generate() -> String {
             "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } },
         },
     });
+    shared::share_repeated_parts(&mut document);
     format!("{document:#}\n")
 }
 
@@ -396,25 +398,24 @@ mod tests {
     }
 
     #[test]
-    fn every_schema_reference_resolves() {
-        fn assert_refs_resolve(value: &Value, schemas: &Value) {
+    fn every_reference_resolves() {
+        fn assert_refs_resolve(value: &Value, document: &Value) {
             match value {
                 Value::Object(members) => {
                     if let Some(Value::String(target)) = members.get("$ref") {
-                        let name = target.strip_prefix("#/components/schemas/").unwrap();
-                        assert!(schemas.get(name).is_some(), "{target}");
+                        assert!(document.pointer(&target[1..]).is_some(), "{target}");
                     }
                     members
                         .values()
-                        .for_each(|member| assert_refs_resolve(member, schemas));
+                        .for_each(|member| assert_refs_resolve(member, document));
                 }
                 Value::Array(items) => items
                     .iter()
-                    .for_each(|item| assert_refs_resolve(item, schemas)),
+                    .for_each(|item| assert_refs_resolve(item, document)),
                 Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
             }
         }
         let document: Value = serde_json::from_str(&generate()).unwrap();
-        assert_refs_resolve(&document, &document["components"]["schemas"]);
+        assert_refs_resolve(&document, &document);
     }
 }

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::str::FromStr;
 
-use ipam_types::network_config::NetworkConfig;
 use ipam_types::vlan::{VlanChoice, VlanRange};
 use serde::de::{Error, MapAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -170,12 +169,6 @@ pub(crate) fn parse_range(text: &str) -> Result<VlanRange, ParseError> {
             "an ID or a range such as 100-199, within 1-4094",
         )),
     }
-}
-
-/// Returns the VLAN ID in the parameter `vlan` of an effective network configuration. Before state version 7, a view
-/// has no other inherited VLAN ID.
-pub(crate) fn id_in_parameters(config: &NetworkConfig) -> Option<u16> {
-    id_in_text(config.parameters.as_ref()?.get(KEY)?)
 }
 
 fn parse_id(text: &str) -> Option<u16> {

@@ -234,7 +234,7 @@ fn build_replica_options(settings: &Settings, shares: Shares) -> ReplicaOptions 
     store.background.checkpoint_memory_bytes = shares.checkpoint_bytes;
     // Let tests use small WAL segments. A node reads its whole last segment when it starts, and the tests start
     // hundreds of nodes.
-    if cfg!(debug_assertions) && std::env::var_os("IPAM_SMALL_WAL_SEGMENTS").is_some() {
+    if std::env::var_os("IPAM_SMALL_WAL_SEGMENTS").is_some() {
         store.wal.segment_size = 4 << 20;
     }
     ReplicaOptions {

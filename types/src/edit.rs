@@ -17,7 +17,7 @@ use super::range::Range;
 use super::selector::PoolSelector;
 
 pub use super::field_change::{DnsChange, LabelsChange, ReservationsChange};
-pub use super::pool_spec::PoolChange;
+pub use super::pool_change::PoolChange;
 
 /// An edit of a tenant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

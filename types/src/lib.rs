@@ -46,6 +46,7 @@ pub mod owners;
 mod permission;
 pub mod plan;
 mod pool;
+mod pool_change;
 mod pool_spec;
 pub mod prefix;
 pub mod prefix_set;

@@ -1,29 +1,25 @@
-//! The fields of a pool: their declaration, defaults, edits and comparison.
+//! The fields of a pool: their declaration, defaults and comparison.
 //!
 //! Every list of fields in this module is exhaustive, so a new field does not compile until each list includes it. See
 //! `CONTRIBUTING.md`.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::field_change::{DnsChange, LabelsChange, ReservationsChange};
 use super::former::FormerAddresses;
-use super::lifecycle::{PoolLifecycle, ReclaimPolicy};
+use super::lifecycle::PoolLifecycle;
 use super::manager::Manager;
 use super::name::{Labels, Name, Owner, same_name_set};
-use super::network_config::{NetworkConfig, Route};
+use super::network_config::NetworkConfig;
 use super::pool::{
     Alias, DhcpRange, EndReservations, Exclusion, ExportedCidr, Gateway, PRIORITY_DEFAULT,
-    PoolCidr, PoolRef, PoolSource, Sharing, Strategy,
+    PoolCidr, PoolSource, Sharing, Strategy,
 };
 use super::prefix::{Address, Family, Prefix};
-use super::range::Range;
-use super::vlan::{VLAN_KEY, VlanChoice, VlanRange, VlanSettings, vlan_id_in_text};
-use crate::versioned::FIRST;
+use super::vlan::{VLAN_KEY, VlanSettings, vlan_id_in_text};
 
 /// The specification of a pool.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -338,242 +334,6 @@ impl PoolSpec {
             ("vlanRanges", *ranges == other.vlan.ranges),
         ]
         .into_iter()
-    }
-}
-
-/// A change to one field of a pool.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PoolChange {
-    /// The pool's name cannot be edited. An edit may repeat the current value; any other value is refused.
-    Name(Option<Name>),
-    /// The address space cannot be edited. An edit may repeat the current value; any other value is refused.
-    Space(Option<Name>),
-    /// The address family cannot be edited. An edit may repeat the current value; any other value is refused.
-    Family(Option<Family>),
-    /// The parent cannot be edited. An edit may repeat the current value, so that a client can send back a pool that it
-    /// has read; any other value is refused.
-    Parent(Option<PoolRef>),
-    /// A child pool's prefix length cannot be edited. An edit may repeat the current value; any other value is refused.
-    PrefixLength(Option<u8>),
-    /// A child pool's block cannot be edited. An edit may repeat the current value; any other value is refused.
-    Cidr(Option<Prefix>),
-    /// The pool's owner cannot be edited. An edit may repeat the current value; any other value is refused.
-    Owner(Option<Owner>),
-    /// Replaces the CIDRs of a root pool: new CIDRs are added, and omitted CIDRs are removed.
-    Cidrs(Vec<PoolCidr>),
-    /// The minimum prefix length.
-    MinPrefixLength(Option<u8>),
-    /// The maximum prefix length.
-    MaxPrefixLength(Option<u8>),
-    /// The default prefix length.
-    DefaultPrefixLength(Option<u8>),
-    /// The allocation strategy.
-    Strategy(Strategy),
-    /// Whether the pool reserves the addresses that hosts cannot use, such as the broadcast address.
-    UsableOnly(bool),
-    /// Whether every CIDR of the pool must be private (RFC 1918 or RFC 4193).
-    PrivateOnly(bool),
-    /// Whether the pool is draining.
-    Drain(bool),
-    /// Which other tenants may allocate from the pool.
-    SharedWith(Sharing),
-    /// The pool's rank among the pools that match a claim's selector.
-    Priority(u16),
-    /// Replaces the list of addresses that are excluded from allocation.
-    Exclude(Vec<Exclusion>),
-    /// The on-link prefix that the pool's holders configure.
-    Subnet(Option<Prefix>),
-    /// The gateway that the pool's holders configure.
-    Gateway(Option<Gateway>),
-    /// Replaces the list of routes. `None` inherits the parent's routes.
-    Routes(Option<Vec<Route>>),
-    /// Changes the DNS configuration. `None` inherits the parent's configuration.
-    Dns(Option<Vec<DnsChange>>),
-    /// The MTU of a holder's interface. `None` inherits the parent's MTU.
-    Mtu(Option<u32>),
-    /// Changes the opaque parameters. `None` inherits the parent's parameters.
-    Parameters(Option<LabelsChange>),
-    /// The grace period of blocks that are released after the edit.
-    GraceSeconds(Option<u32>),
-    /// The reclaim policy.
-    ReclaimPolicy(Option<ReclaimPolicy>),
-    /// The longest grace period that a claim may request after the edit.
-    MaxGraceSeconds(Option<u32>),
-    /// Whether a claim may request the reclaim policy `Retain` after the edit.
-    AllowRetain(Option<bool>),
-    /// The longest lease that a claim may get after the edit.
-    MaxTtlSeconds(Option<u32>),
-    /// Changes the pool's labels.
-    Labels(LabelsChange),
-    /// Changes the pool's annotations.
-    Annotations(LabelsChange),
-    /// Replaces the pool's description.
-    Description(Box<str>),
-    /// How long an empty child pool stays before it is deleted.
-    KeepEmptySeconds(Option<u32>),
-    /// Whether later allocations are spread over the pool, so that each block can grow in place.
-    Sparse(bool),
-    /// Replaces the list of classes that the pool offers.
-    Classes(Vec<Name>),
-    /// Changes the pool's scope, such as `location=fra`. The scope of a carved pool cannot be changed.
-    Scope(LabelsChange),
-    /// The class for which a pool was carved cannot be edited. An edit may only repeat the current value.
-    CarvedFor(Option<Name>),
-    /// Changes the blocks that the pool reserves at the ends of each CIDR.
-    Reservations(Option<Vec<ReservationsChange>>),
-    /// The longest time for which a block that is released after the edit is kept under the reclaim policy `Retain`.
-    MaxRetentionSeconds(Option<u32>),
-    /// Whether the network, broadcast and anycast addresses may be chosen for hosts.
-    AllAddresses(bool),
-    /// Whether a block in its grace period returns only to a claim of the same name, instead of to any claim of its
-    /// owner.
-    ReturnByName(bool),
-    /// The program that manages the pool.
-    Manager(Option<Manager>),
-    /// Replaces the pool's DHCP ranges.
-    DhcpRanges {
-        /// The new DHCP ranges.
-        ranges: Vec<DhcpRange>,
-        /// How long addresses that are removed from a DHCP range stay reserved. `None` keeps them reserved until they
-        /// are reclaimed.
-        grace_seconds: Option<u32>,
-    },
-    /// Frees the former addresses in these ranges.
-    Reclaim(Vec<Range>),
-    /// Sets all former addresses of the pool, as an export lists them.
-    FormerAddresses(Vec<FormerAddresses>),
-    /// Sets the names of the pools from which this pool took over claims, as an export lists them.
-    TakenFrom(BTreeSet<Name>),
-    /// Replaces the list of load balancer controllers that may claim from the pool.
-    Controllers(Vec<Name>),
-    /// The pool's VLAN ID.
-    Vlan(Option<VlanChoice>),
-    /// The pool's layer 2 domain, within which VLAN IDs are unique.
-    VlanDomain(Option<Name>),
-    /// Replaces the pool's ranges of VLAN IDs.
-    VlanRanges(Vec<VlanRange>),
-}
-
-#[deny(clippy::wildcard_enum_match_arm)]
-impl PoolChange {
-    /// Applies this change to `spec`, except for the changes that `state::pools::edit` handles.
-    pub fn apply_to(&self, spec: &mut PoolSpec) {
-        match self {
-            // Nothing to set here: `state::pools::edit` checks or merges these changes.
-            Self::Name(_)
-            | Self::Space(_)
-            | Self::Family(_)
-            | Self::Parent(_)
-            | Self::PrefixLength(_)
-            | Self::Cidr(_)
-            | Self::Owner(_)
-            | Self::Cidrs(_)
-            | Self::Dns(_)
-            | Self::CarvedFor(_)
-            | Self::Labels(_)
-            | Self::Annotations(_)
-            | Self::Manager(_)
-            | Self::Reclaim(_)
-            | Self::Parameters(_) => {}
-            Self::ReturnByName(by_name) => spec.lifecycle.return_by_name = *by_name,
-            Self::DhcpRanges { ranges, .. } => spec.dhcp_ranges.clone_from(ranges),
-            Self::FormerAddresses(former) => spec.former_addresses = Some(former.clone()),
-            Self::TakenFrom(names) => spec.taken_from.clone_from(names),
-            Self::Controllers(names) => spec.controllers.clone_from(names),
-            Self::Vlan(choice) => spec.vlan.id.clone_from(choice),
-            Self::VlanDomain(domain) => spec.vlan.domain.clone_from(domain),
-            Self::VlanRanges(ranges) => spec.vlan.ranges.clone_from(ranges),
-            Self::MinPrefixLength(length) => spec.min_prefix_length = *length,
-            Self::MaxPrefixLength(length) => spec.max_prefix_length = *length,
-            Self::DefaultPrefixLength(length) => spec.default_prefix_length = *length,
-            Self::Strategy(strategy) => spec.strategy = *strategy,
-            Self::UsableOnly(usable_only) => spec.usable_only = *usable_only,
-            Self::PrivateOnly(private_only) => spec.private_only = *private_only,
-            Self::Drain(drain) => spec.drain = *drain,
-            Self::Priority(priority) => spec.priority = *priority,
-            Self::SharedWith(sharing) => spec.shared_with.clone_from(sharing),
-            Self::Exclude(exclude) => spec.exclude.clone_from(exclude),
-            Self::Subnet(subnet) => spec.subnet = *subnet,
-            Self::Gateway(gateway) => spec.gateway = *gateway,
-            Self::Routes(routes) => {
-                spec.network_config.routes = routes.as_deref().map(Arc::from);
-            }
-            Self::Mtu(mtu) => spec.network_config.mtu = *mtu,
-            Self::GraceSeconds(grace) => spec.lifecycle.grace_seconds = *grace,
-            Self::ReclaimPolicy(policy) => spec.lifecycle.reclaim_policy = *policy,
-            Self::MaxGraceSeconds(longest) => spec.lifecycle.max_grace_seconds = *longest,
-            Self::AllowRetain(allowed) => spec.lifecycle.allow_retain = *allowed,
-            Self::MaxTtlSeconds(longest) => spec.lifecycle.max_ttl_seconds = *longest,
-            Self::Description(description) => spec.description.clone_from(description),
-            Self::KeepEmptySeconds(keep) => spec.keep_empty_seconds = *keep,
-            Self::Sparse(sparse) => spec.sparse = *sparse,
-            Self::AllAddresses(all) => spec.all_addresses = *all,
-            Self::Classes(classes) => spec.classes.clone_from(classes),
-            Self::MaxRetentionSeconds(longest) => spec.max_retention_seconds = *longest,
-            Self::Scope(scope) => scope.apply(&mut spec.scope),
-            Self::Reservations(changes) => {
-                ReservationsChange::apply(changes.as_deref(), &mut spec.reservations);
-            }
-        }
-    }
-
-    /// The first state version that has this change.
-    pub(crate) fn min_state_version(&self) -> u32 {
-        match self {
-            Self::KeepEmptySeconds(_) => 3,
-            Self::Cidrs(cidrs) if cidrs.iter().any(|one| one.gateway == Some(Gateway::Off)) => 4,
-            Self::Gateway(Some(Gateway::Off))
-            | Self::Sparse(_)
-            | Self::Classes(_)
-            | Self::Scope(_)
-            | Self::CarvedFor(_)
-            | Self::Reservations(_)
-            | Self::MaxRetentionSeconds(_) => 4,
-            Self::AllAddresses(_) => 5,
-            Self::Controllers(_)
-            | Self::Vlan(_)
-            | Self::VlanDomain(_)
-            | Self::VlanRanges(_)
-            | Self::Manager(Some(Manager::LoadBalancers)) => 7,
-            Self::ReturnByName(_)
-            | Self::Manager(_)
-            | Self::DhcpRanges { .. }
-            | Self::Reclaim(_)
-            | Self::FormerAddresses(_)
-            | Self::TakenFrom(_) => 6,
-            Self::Name(_)
-            | Self::Space(_)
-            | Self::Family(_)
-            | Self::Parent(_)
-            | Self::PrefixLength(_)
-            | Self::Cidr(_)
-            | Self::Owner(_)
-            | Self::Cidrs(_)
-            | Self::MinPrefixLength(_)
-            | Self::MaxPrefixLength(_)
-            | Self::DefaultPrefixLength(_)
-            | Self::Strategy(_)
-            | Self::UsableOnly(_)
-            | Self::PrivateOnly(_)
-            | Self::Drain(_)
-            | Self::SharedWith(_)
-            | Self::Priority(_)
-            | Self::Exclude(_)
-            | Self::Subnet(_)
-            | Self::Gateway(_)
-            | Self::Routes(_)
-            | Self::Dns(_)
-            | Self::Mtu(_)
-            | Self::Parameters(_)
-            | Self::GraceSeconds(_)
-            | Self::ReclaimPolicy(_)
-            | Self::MaxGraceSeconds(_)
-            | Self::AllowRetain(_)
-            | Self::MaxTtlSeconds(_)
-            | Self::Labels(_)
-            | Self::Annotations(_)
-            | Self::Description(_) => FIRST,
-        }
     }
 }
 

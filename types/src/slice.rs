@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::claim::{ClaimRelease, ClaimSpec};
 use super::name::Name;
-use super::pool_spec::{PoolChange, PoolSpec};
+use super::pool_change::PoolChange;
+use super::pool_spec::PoolSpec;
 
 /// Maximum number of clusters in a slice, as in `KubeSlice`.
 pub const SLICE_CLUSTERS_MAX: usize = 4_096;

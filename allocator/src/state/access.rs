@@ -14,6 +14,7 @@ use core::ops::Bound;
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{Credential, CredentialId};
 use crate::rules::VersionedRule;
+use crate::state::store::State;
 use crate::types::{
     Bearer, ClaimFrom, ClaimSpec, Command, Conditional, CredentialKind, CredentialSpec,
     CredentialView, ENDED_KEPT_MS, EventKind, Grant, Name, NodeBlock, NodeGrant, ObjectKind,
@@ -50,57 +51,62 @@ pub struct Held {
     pub used_at_ms: Option<u64>,
 }
 
-/// Returns the bearer's credential, if there is one. Implements [`State::credential_of`](crate::State::credential_of).
-pub(super) fn credential_of(store: &Store, bearer: &Bearer) -> Option<Held> {
-    let id = store.index().credentials.bearers.get(bearer)?;
-    let credential = store.tables().credentials.get(*id)?;
-    Some(Held {
-        id: credential.serial,
-        spec: effective_credential_spec(store, credential),
-        used_at_ms: credential.used_at_ms,
-    })
-}
-
-/// Returns the first revision that a credential may see.
-/// Implements [`State::credential_sees_from`](crate::State::credential_sees_from).
-pub(super) fn credential_sees_from(store: &Store, id: u64, tenant: Option<&Name>) -> Option<u64> {
-    let credential = credential_by_id(store, *store.index().credentials.serials.get(&id)?);
-    let from = |grant: &Grant| match grant.tenant() {
-        None => Some(0),
-        Some(own) if Some(own) == tenant => {
-            let own = tenant_find_or_reject(store, own).ok()?;
-            Some(store.tenant(own).created_revision)
-        }
-        Some(_) => None,
-    };
-    effective_grants(store, credential).filter_map(from).min()
-}
-
-/// Lists the credentials of one kind, by name. Implements [`State::credentials`](crate::State::credentials).
-pub(super) fn credentials_list(
-    store: &Store,
-    kind: CredentialKind,
-    after: Option<&Name>,
-    limit: usize,
-) -> Page<CredentialView, Name> {
-    let names = &store.index().credentials.names;
-    let mut left = match after {
-        Some(after) => {
-            let begin = Bound::Excluded((kind, after.clone()));
-            names.range((begin, Bound::Unbounded))
-        }
-        None => names.range(..),
+impl State {
+    /// The credential of a bearer, such as a token's hash; `None` if the bearer is unknown.
+    pub fn credential_of(&self, bearer: &Bearer) -> Option<Held> {
+        let store = &self.store;
+        let id = store.index().credentials.bearers.get(bearer)?;
+        let credential = store.tables().credentials.get(*id)?;
+        Some(Held {
+            id: credential.serial,
+            spec: effective_credential_spec(store, credential),
+            used_at_ms: credential.used_at_ms,
+        })
     }
-    .filter(|((of, _), _)| *of == kind);
-    let items: Vec<CredentialView> = left
-        .by_ref()
-        .take(limit)
-        .map(|(_, id)| credential_view(store, *id))
-        .collect();
-    let last = items.last().map(|credential| credential.spec.name.clone());
-    Page {
-        next: last.filter(|_| left.next().is_some()),
-        items,
+
+    /// The first revision of a tenant, or of all tenants, that a credential may see. A role in one tenant does not
+    /// extend to an earlier or later tenant of the same name. `None` if the credential is revoked or has no role there.
+    pub fn credential_sees_from(&self, id: u64, tenant: Option<&Name>) -> Option<u64> {
+        let store = &self.store;
+        let credential = credential_by_id(store, *store.index().credentials.serials.get(&id)?);
+        let from = |grant: &Grant| match grant.tenant() {
+            None => Some(0),
+            Some(own) if Some(own) == tenant => {
+                let own = tenant_find_or_reject(store, own).ok()?;
+                Some(store.tenant(own).created_revision)
+            }
+            Some(_) => None,
+        };
+        effective_grants(store, credential).filter_map(from).min()
+    }
+
+    /// Lists the credentials of one kind, by name.
+    pub fn credentials(
+        &self,
+        kind: CredentialKind,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Page<CredentialView, Name> {
+        let store = &self.store;
+        let names = &store.index().credentials.names;
+        let mut left = match after {
+            Some(after) => {
+                let begin = Bound::Excluded((kind, after.clone()));
+                names.range((begin, Bound::Unbounded))
+            }
+            None => names.range(..),
+        }
+        .filter(|((of, _), _)| *of == kind);
+        let items: Vec<CredentialView> = left
+            .by_ref()
+            .take(limit)
+            .map(|(_, id)| credential_view(store, *id))
+            .collect();
+        let last = items.last().map(|credential| credential.spec.name.clone());
+        Page {
+            next: last.filter(|_| left.next().is_some()),
+            items,
+        }
     }
 }
 

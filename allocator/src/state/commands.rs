@@ -2,10 +2,10 @@
 //! of records and the pool limit, and dispatches the command to the module that decides it.
 
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 
 use crate::planted_bugs::{Bug, planted};
 use crate::rules::{self, VersionedRule};
+use crate::state::store::State;
 use crate::types::{
     Activated, Answer, Command, Conditional, Envelope, EventKind, Name, Outcome, PlanChange,
     PoolEdit, Position, Rejection, Stamp,
@@ -89,10 +89,13 @@ pub(super) fn entry_end(store: &mut Store) {
     store.drop_expired_events(EVENTS_DROPPED_PER_ENTRY_MAX);
 }
 
-/// Runs a command, and rolls it back. Implements [`State::dry_run`](crate::State::dry_run).
-pub(super) fn dry_run(store: &mut Store, envelope: &Envelope) -> Answer {
-    let alarm = active_memory_alarm(store);
-    execute_and_roll_back(store, envelope, alarm)
+impl State {
+    /// The exact result that the command would have now. Changes nothing.
+    pub fn dry_run(&mut self, envelope: &Envelope) -> Answer {
+        let store = &mut self.store;
+        let alarm = active_memory_alarm(store);
+        execute_and_roll_back(store, envelope, alarm)
+    }
 }
 
 fn execute_and_roll_back(

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use crate::record::Tenant;
 use crate::rules::VersionedRule;
+use crate::state::store::State;
 use crate::types::{
     CONFLICT_MESSAGES_MAX, HOST_DETAILS_MAX, HostDetails, HostReport, Name, Outcome,
     PresentedCredential, REPORTS_MAX, RecoveryReport, Rejection, len_to_u64,
@@ -18,49 +19,49 @@ use super::find::tenant_find_or_reject;
 use super::pools::closing::pools_open;
 use super::pools::controllers::is_controller_of_closed_pool;
 use super::pools::reported_subnets::reserve_ends_of_reported_subnets;
-use super::store::Store;
 use super::store::txn::Txn;
 use super::validation::{count_limit_check, invalid_field_rejection};
 
-/// Lists the hosts' reports that the caller may see. Implements [`State::host_reports`](crate::State::host_reports).
-pub(super) fn host_reports_list(
-    store: &Store,
-    tenant: &Name,
-    caller: Option<&PresentedCredential>,
-) -> Vec<(Name, HostReport)> {
-    let id = tenant_find_or_reject(store, tenant).ok();
-    let reports = id.iter().flat_map(|id| &*store.tenant(*id).reports);
-    reports
-        .filter(|(node, _)| caller.is_none_or(|caller| may_see_host(store, caller, tenant, node)))
-        .map(|(node, report)| (node.clone(), report.clone()))
-        .collect()
-}
+impl State {
+    /// The reports of a tenant's hosts since the last restore, by host name. The list is empty if the tenant does not
+    /// exist, as when the backup lacks it. A caller with the role `node` sees only its own report.
+    pub fn host_reports(
+        &self,
+        tenant: &Name,
+        caller: Option<&PresentedCredential>,
+    ) -> Vec<(Name, HostReport)> {
+        let store = &self.store;
+        let id = tenant_find_or_reject(store, tenant).ok();
+        let reports = id.iter().flat_map(|id| &*store.tenant(*id).reports);
+        reports
+            .filter(|(node, _)| {
+                caller.is_none_or(|caller| may_see_host(store, caller, tenant, node))
+            })
+            .map(|(node, report)| (node.clone(), report.clone()))
+            .collect()
+    }
 
-/// Lists the hosts that have not answered the roll call.
-/// Implements [`State::awaited_hosts`](crate::State::awaited_hosts).
-pub(super) fn awaited_hosts(
-    store: &Store,
-    tenant: &Name,
-    caller: Option<&PresentedCredential>,
-) -> Vec<Name> {
-    let Ok(id) = tenant_find_or_reject(store, tenant) else {
-        return Vec::new();
-    };
-    let record = store.tenant(id);
-    let asked = record.roll_call.iter();
-    asked
-        .filter(|node| !record.reports.contains_key(*node))
-        .filter(|node| caller.is_none_or(|caller| may_see_host(store, caller, tenant, node)))
-        .cloned()
-        .collect()
-}
+    /// The hosts that have yet to answer the tenant's roll call, as far as the caller may see them.
+    pub fn awaited_hosts(&self, tenant: &Name, caller: Option<&PresentedCredential>) -> Vec<Name> {
+        let store = &self.store;
+        let Ok(id) = tenant_find_or_reject(store, tenant) else {
+            return Vec::new();
+        };
+        let record = store.tenant(id);
+        let asked = record.roll_call.iter();
+        asked
+            .filter(|node| !record.reports.contains_key(*node))
+            .filter(|node| caller.is_none_or(|caller| may_see_host(store, caller, tenant, node)))
+            .cloned()
+            .collect()
+    }
 
-/// Sums the conflicts in the reports of all tenants.
-/// Implements [`State::host_conflict_count`](crate::State::host_conflict_count).
-pub(super) fn host_conflict_count(store: &Store) -> u64 {
-    let tenants = store.tables().tenants.iter();
-    let reports = tenants.flat_map(|(_, tenant)| tenant.reports.values());
-    reports.fold(0, |sum, report| sum.saturating_add(report.conflicts))
+    /// How many addresses of running pods the hosts of all tenants could not recover.
+    pub fn host_conflict_count(&self) -> u64 {
+        let tenants = self.store.tables().tenants.iter();
+        let reports = tenants.flat_map(|(_, tenant)| tenant.reports.values());
+        reports.fold(0, |sum, report| sum.saturating_add(report.conflicts))
+    }
 }
 
 pub(super) fn store_host_recovery_report(

@@ -8,7 +8,9 @@
 //! - `&mut Txn`: a command or a commit. The transaction exists for one command, and has the store's write methods.
 //! - `&mut Store`: the code in `commands` and `restore` that begins and finishes transactions.
 //!
-//! [`State`] is only a facade for these functions. A module may call only the modules below it, in the order that
+//! Other crates see only the methods of [`State`] and [`Lists`], which no module calls.
+//!
+//! A module may call only the modules below it, in the order that
 //! `cluster-tests/tests/repository/layering.rs` declares.
 //!
 //! A rejected command changes nothing. Most commands have a read-only *decide* step, which can reject them, and then a
@@ -87,16 +89,16 @@ mod views;
 mod wall_time;
 
 pub use access::Held;
-pub use facade::State;
-pub use facade::lists::Lists;
 pub use history::effects::{ClaimBlockChange, EventRef};
 pub use history::past_search::SearchedHistory;
 pub use ipam_types::history::Compacted;
 pub use ipam_types::view::ClaimBlock;
 pub use reads::list_by_claim::ListKey;
+pub use reads::listing::Lists;
 pub use reads::outline::{ClaimOutline, PoolOutline};
 pub use reads::pool_loads::PoolLoad;
 pub use reads::search;
 pub use restore::{RestoreOptions, Restored};
+pub use store::State;
 pub use store::oversize::RECORD_BYTES_MAX;
 pub use verify::VerifyFailure;

@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{Closure, Tenant};
 use crate::rules;
+use crate::state::store::State;
 use crate::types::{
     Command, Completeness, CredentialKind, Envelope, Name, RECENT_POOLS_MAX, RestoredTail,
 };
@@ -74,13 +75,15 @@ pub(super) fn restore_to_version(
     restore_with_tail(store, options, version, None)
 }
 
-/// Restores the state of a continuous backup. Implements [`State::restore_replayed`](crate::State::restore_replayed).
-pub(super) fn restore_replayed(
-    store: &mut Store,
-    options: RestoreOptions,
-    completeness: Completeness,
-) -> Restored {
-    restore_with_tail(store, options, rules::NEWEST, Some(completeness))
+impl State {
+    /// Like [`State::restore`], for the state of a continuous backup.
+    pub fn restore_replayed(
+        &mut self,
+        options: RestoreOptions,
+        completeness: Completeness,
+    ) -> Restored {
+        restore_with_tail(&mut self.store, options, rules::NEWEST, Some(completeness))
+    }
 }
 
 fn restore_with_tail(

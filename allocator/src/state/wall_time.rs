@@ -11,6 +11,7 @@
 use crate::clock::{Correction, Instant};
 use crate::record::Event;
 use crate::rules::VersionedRule;
+use crate::state::store::State;
 use crate::types::{Outcome, Position, Stamp};
 
 use super::store::Store;
@@ -23,11 +24,13 @@ const AUTO_CORRECTION_MIN_MS: u64 = 60_000;
 /// at most the jump divided by this number.
 const JUMP_TOLERANCE_DIVISOR: u64 = 20;
 
-/// Returns the correction that left the dates around `at_ms` uncertain, if any.
-/// Implements [`State::uncertain_correction`](crate::State::uncertain_correction).
-pub(super) fn uncertain_correction(store: &Store, at_ms: u64) -> Option<&Correction> {
-    let mut corrections = store.meta().corrections.iter();
-    corrections.find(|correction| correction.is_uncertain_at(at_ms))
+impl State {
+    /// The correction of wall time that has left the dates of the events around `at_ms` uncertain; `None` if no
+    /// correction has.
+    pub fn uncertain_correction(&self, at_ms: u64) -> Option<&Correction> {
+        let mut corrections = self.store.meta().corrections.iter();
+        corrections.find(|correction| correction.is_uncertain_at(at_ms))
+    }
 }
 
 /// Advances the log clock and the wall time by a log entry's timestamp. Corrects the wall time if the timestamp undoes

@@ -260,6 +260,7 @@ fn every_change_records_its_actor() {
     harness.release("c");
     let held = harness
         .state
+        .lists()
         .history(&HistoryFilter::default(), None, 10)
         .items;
     let asker = Asker {
@@ -275,7 +276,7 @@ fn every_change_records_its_actor() {
         Vec::new(),
     ))));
     let of = |filter: &ChangeFilter| {
-        let changes = all_pages(|after| harness.state.changes(filter, after, 2));
+        let changes = all_pages(|after| harness.state.lists().changes(filter, after, 2));
         let kinds = changes.iter().map(|change| format!("{:?}", change.kind));
         kinds.collect::<Vec<_>>().join(" ")
     };

@@ -79,7 +79,10 @@ fn allocation_is_listed_once_under_its_holders_tenant() {
     for limit in [1, 2, 100] {
         let all = all_pages(|after| {
             let filter = AllocationFilter::default();
-            harness.state.allocations_everywhere(&filter, after, limit)
+            harness
+                .state
+                .lists()
+                .allocations_everywhere(&filter, after, limit)
         });
         assert_eq!(
             all.iter().map(format_allocation).collect::<Vec<_>>(),
@@ -102,7 +105,12 @@ fn allocation_is_listed_once_under_its_holders_tenant() {
 fn filters_apply_across_all_tenants() {
     let harness = shared_pool_harness();
     let held = |filter: &AllocationFilter| {
-        let all = all_pages(|after| harness.state.allocations_everywhere(filter, after, 2));
+        let all = all_pages(|after| {
+            harness
+                .state
+                .lists()
+                .allocations_everywhere(filter, after, 2)
+        });
         let names = all.iter().map(format_allocation);
         let names = names.map(|line| line.split(' ').next_back().unwrap().to_owned());
         names.collect::<Vec<_>>().join(" ")
@@ -119,7 +127,7 @@ fn filters_apply_across_all_tenants() {
         assert_eq!(held(&filter), expected, "{filter:?}");
     }
     let claims = |filter: &ClaimFilter| {
-        let all = all_pages(|after| harness.state.claims_everywhere(filter, after, 2));
+        let all = all_pages(|after| harness.state.lists().claims_everywhere(filter, after, 2));
         let names = all.iter().map(|claim| claim.spec.name.as_str());
         names.collect::<Vec<_>>().join(" ")
     };
@@ -134,7 +142,7 @@ fn filters_apply_across_all_tenants() {
         assert_eq!(claims(&filter), expected, "{filter:?}");
     }
     let pools = |filter: &PoolFilter| {
-        let all = all_pages(|after| harness.state.pools_everywhere(filter, after, 1));
+        let all = all_pages(|after| harness.state.lists().pools_everywhere(filter, after, 1));
         let names = all
             .iter()
             .map(|pool| format!("{}/{}", pool.spec.tenant, pool.spec.name));
@@ -152,7 +160,11 @@ fn filters_apply_across_all_tenants() {
     }
     // A tenant's list distinguishes its own pool from another tenant's pool of the same name.
     let of_b = |filter: &ClaimFilter| {
-        let page = harness.state.claims(&name("b"), filter, None, 100).unwrap();
+        let page = harness
+            .state
+            .lists()
+            .claims(&name("b"), filter, None, 100)
+            .unwrap();
         page.items.len()
     };
     let p = ClaimFilter {
@@ -182,7 +194,7 @@ fn pools_are_found_by_phase_and_tenants_by_labels() {
             phase: Some(phase),
             ..PoolFilter::default()
         };
-        let all = all_pages(|after| harness.state.pools_everywhere(&filter, after, 100));
+        let all = all_pages(|after| harness.state.lists().pools_everywhere(&filter, after, 100));
         for pool in &all {
             let actual = PoolPhase::of(pool.draining_since_ms, pool.exhausted_since_ms);
             assert_eq!(actual, phase, "{pool:?}");
@@ -213,7 +225,10 @@ fn all_tenants_list_scans_bounded_number_of_tenants_per_page() {
     let filter = ClaimFilter::default();
     let (mut calls, mut after) = (0, None);
     loop {
-        let page = harness.state.claims_everywhere(&filter, after.as_ref(), 10);
+        let page = harness
+            .state
+            .lists()
+            .claims_everywhere(&filter, after.as_ref(), 10);
         assert_eq!(page.items, []);
         calls += 1;
         after = page.next;
@@ -234,7 +249,10 @@ fn pagination_continues_after_its_tenant_is_deleted() {
         key: Some(name("guest")),
     };
     let next = |harness: &StateHarness, after: &TenantKey<Name>| {
-        let page = harness.state.claims_everywhere(&filter, Some(after), 1);
+        let page = harness
+            .state
+            .lists()
+            .claims_everywhere(&filter, Some(after), 1);
         page.items[0].spec.name.to_string()
     };
     assert_eq!(next(&harness, &after), "home");
@@ -362,7 +380,10 @@ impl ListPager {
         let after = self.claims.take();
         Some(match self.kind {
             ListKind::Claims => {
-                let page = state.claims_everywhere(&ClaimFilter::default(), after.as_ref(), limit);
+                let page =
+                    state
+                        .lists()
+                        .claims_everywhere(&ClaimFilter::default(), after.as_ref(), limit);
                 self.claims = page.next;
                 let items = page.items.iter().map(|view| {
                     let text = format!("{} {}", view.spec.tenant, view.spec.name);
@@ -371,7 +392,10 @@ impl ListPager {
                 items.collect()
             }
             ListKind::Pools => {
-                let page = state.pools_everywhere(&PoolFilter::default(), after.as_ref(), limit);
+                let page =
+                    state
+                        .lists()
+                        .pools_everywhere(&PoolFilter::default(), after.as_ref(), limit);
                 self.claims = page.next;
                 let items = page.items.iter().map(|view| {
                     let text = format!("{} {}", view.spec.tenant, view.spec.name);
@@ -382,7 +406,9 @@ impl ListPager {
             ListKind::Allocations => {
                 let after = self.allocations.take();
                 let filter = AllocationFilter::default();
-                let page = state.allocations_everywhere(&filter, after.as_ref(), limit);
+                let page = state
+                    .lists()
+                    .allocations_everywhere(&filter, after.as_ref(), limit);
                 self.allocations = page.next;
                 let items = page.items.iter().map(|view| {
                     let line = format_allocation(view);

@@ -59,6 +59,7 @@ fn pick_allocation(state: &State, number: u8) -> (Prefix, u64) {
     for tenant in [TENANT, OTHER_TENANT] {
         let filter = AllocationFilter::default();
         let page = state
+            .lists()
             .allocations(&name(tenant), &filter, None, 1_000)
             .unwrap();
         all.extend(page.items.iter().map(|item| (item.cidr, item.generation)));
@@ -320,12 +321,18 @@ fn expected_network_config(state: &State, tenant: &Name, pool: &Name) -> Network
 fn run_all_queries(state: &State) {
     for tenant in [name(TENANT), name(OTHER_TENANT)] {
         let filter = AllocationFilter::default();
-        let page = state.allocations(&tenant, &filter, None, 1_000).unwrap();
+        let page = state
+            .lists()
+            .allocations(&tenant, &filter, None, 1_000)
+            .unwrap();
         let owned = AllocationFilter {
             owner_prefix: Some(parse_owner("n1")),
             ..filter
         };
-        let some = state.allocations(&tenant, &owned, None, 1_000).unwrap();
+        let some = state
+            .lists()
+            .allocations(&tenant, &owned, None, 1_000)
+            .unwrap();
         assert!(some.items.len() <= page.items.len());
         for item in page.items {
             let space = item.space.clone();
@@ -353,7 +360,7 @@ fn run_all_queries(state: &State) {
             tenant: Some(tenant.clone()),
             ..HistoryFilter::default()
         };
-        state.history(&history, None, 1_000);
+        state.lists().history(&history, None, 1_000);
         for number in 0..3 {
             let pool = pick_editable_pool(number);
             if let Ok(view) = state.pool(&tenant, &pool) {

@@ -218,6 +218,7 @@ impl StateHarness {
         let state = &self.state;
         all_pages(|after| {
             state
+                .lists()
                 .allocations(&name(tenant), filter, after, limit)
                 .unwrap()
         })
@@ -243,6 +244,7 @@ impl StateHarness {
     pub(crate) fn claim_names(&self, filter: &ClaimFilter) -> String {
         let page = self
             .state
+            .lists()
             .claims(&name(TENANT), filter, None, 1_000)
             .unwrap();
         assert_eq!(page.next, None);
@@ -254,6 +256,7 @@ impl StateHarness {
     pub(crate) fn pool_names(&self, filter: &PoolFilter) -> String {
         let page = self
             .state
+            .lists()
             .pools(&name(TENANT), filter, None, 1_000)
             .unwrap();
         let names = page.items.iter().map(|pool| pool.spec.name.as_str());

@@ -9,7 +9,7 @@ use crate::prelude::*;
 fn list_all_history(state: &State, filter: &HistoryFilter, limit: usize) -> Vec<HoldingView> {
     let (mut holdings, mut after) = (Vec::new(), None::<HistoryKey>);
     loop {
-        let page = state.history(filter, after.as_ref(), limit);
+        let page = state.lists().history(filter, after.as_ref(), limit);
         holdings.extend(page.items);
         match page.next {
             Some(next) => {
@@ -66,6 +66,7 @@ fn has_allocation_inside(state: &State, query: Prefix) -> bool {
         ..AllocationFilter::default()
     };
     let page = state
+        .lists()
         .allocations(&name(TENANT), &filter, None, 2_000)
         .unwrap();
     assert_eq!(page.next, None);

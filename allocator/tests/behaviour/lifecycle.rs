@@ -290,6 +290,7 @@ fn spaces_and_tenants_have_their_own_addresses() {
     assert_eq!(harness.claim_block("d", "q", ""), "10.250.0.0/32");
     let claims = harness
         .state
+        .lists()
         .claims(&name("other"), &ClaimFilter::default(), None, 10)
         .unwrap();
     assert_eq!(claims.items.len(), 1, "a tenant sees its own");

@@ -71,7 +71,10 @@ fn claims_are_listed_by_name_and_filtered() {
     for (filter, expected) in table {
         assert_eq!(harness.claim_names(&filter), expected, "{filter:?}");
     }
-    let nobody = harness.state.claims(&name("nobody"), &none(), None, 1);
+    let nobody = harness
+        .state
+        .lists()
+        .claims(&name("nobody"), &none(), None, 1);
     assert_eq!(
         nobody,
         Err(Rejection::TenantNotFound {
@@ -103,7 +106,7 @@ fn pools_are_listed_by_name_and_filtered() {
     spec.tenant = name("zoo");
     harness.create_pool(spec);
     let filter = PoolFilter::default();
-    let found = all_pages(|after| harness.state.pools_everywhere(&filter, after, 1));
+    let found = all_pages(|after| harness.state.lists().pools_everywhere(&filter, after, 1));
     let found: Vec<String> = found
         .iter()
         .map(|pool| format!("{}/{}", pool.spec.tenant, pool.spec.name))
@@ -193,6 +196,7 @@ fn list_scan_is_bounded_and_resumes_after_last_key() {
     let page = |after: Option<&Name>| {
         harness
             .state
+            .lists()
             .claims(&name(TENANT), &in_use, after, 10)
             .unwrap()
     };
@@ -203,6 +207,7 @@ fn list_scan_is_bounded_and_resumes_after_last_key() {
     assert_eq!(page(second.next.as_ref()).next, None);
     let all = harness
         .state
+        .lists()
         .claims(&name(TENANT), &ClaimFilter::default(), None, usize::MAX)
         .unwrap();
     assert_eq!(all.items.len(), 2_000);
@@ -212,6 +217,7 @@ fn list_scan_is_bounded_and_resumes_after_last_key() {
     };
     let page = harness
         .state
+        .lists()
         .allocations(&name(TENANT), &held, None, 10)
         .unwrap();
     assert_matches!(
@@ -237,13 +243,18 @@ fn filter_with_an_index_returns_no_empty_page_up_to_its_limit_of_candidates() {
     ] {
         let (within, owner) = (Some(parse_cidr(cidr)), Some(parse_owner(pool)));
         let claims = |filter: ClaimFilter| {
-            page_sizes(|after| state.claims(&tenant, &filter, after, 500).unwrap())
+            page_sizes(|after| state.lists().claims(&tenant, &filter, after, 500).unwrap())
         };
         let allocations = |filter: AllocationFilter| {
-            page_sizes(|after| state.allocations(&tenant, &filter, after, 500).unwrap())
+            page_sizes(|after| {
+                state
+                    .lists()
+                    .allocations(&tenant, &filter, after, 500)
+                    .unwrap()
+            })
         };
         let history =
-            |filter: HistoryFilter| page_sizes(|after| state.history(&filter, after, 500));
+            |filter: HistoryFilter| page_sizes(|after| state.lists().history(&filter, after, 500));
         let of_tenant = || HistoryFilter {
             tenant: Some(tenant.clone()),
             ..HistoryFilter::default()
@@ -291,7 +302,7 @@ fn filter_with_an_index_returns_no_empty_page_up_to_its_limit_of_candidates() {
         contains: Some(address("10.3.3.231")),
         ..ClaimFilter::default()
     };
-    let page = state.claims(&tenant, &last, None, 10).unwrap();
+    let page = state.lists().claims(&tenant, &last, None, 10).unwrap();
     assert_eq!(
         (join_claim_names(&page).as_str(), page.next),
         ("c25999", None)
@@ -304,6 +315,7 @@ fn pagination_continues_after_its_key_is_deleted() {
     harness.release("b");
     let page = harness
         .state
+        .lists()
         .claims(
             &name(TENANT),
             &ClaimFilter::default(),
@@ -320,6 +332,7 @@ fn pagination_continues_after_its_key_is_deleted() {
     };
     let page = harness
         .state
+        .lists()
         .allocations(&name(TENANT), &AllocationFilter::default(), Some(&after), 2)
         .unwrap();
     let found: Vec<String> = page
@@ -334,6 +347,7 @@ fn pagination_continues_after_its_key_is_deleted() {
     };
     let page = harness
         .state
+        .lists()
         .allocations(&name(TENANT), &AllocationFilter::default(), Some(&gone), 1)
         .unwrap();
     assert_eq!(page.items[0].pool, name("p"));

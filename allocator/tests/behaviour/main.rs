@@ -15,6 +15,8 @@ mod classes;
 #[cfg(test)]
 mod combined;
 #[cfg(test)]
+mod compaction;
+#[cfg(test)]
 mod conditional;
 #[cfg(test)]
 mod edits;

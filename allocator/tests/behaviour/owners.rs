@@ -293,7 +293,12 @@ fn count_claims_under_owner(harness: &StateHarness, key: &str) -> usize {
         ..Default::default()
     };
     let state = &harness.state;
-    let claims = all_pages(|after| state.claims(&name(TENANT), &filter, after, 1_000).unwrap());
+    let claims = all_pages(|after| {
+        state
+            .lists()
+            .claims(&name(TENANT), &filter, after, 1_000)
+            .unwrap()
+    });
     let names: Vec<&Name> = claims.iter().map(|claim| &claim.spec.name).collect();
     assert!(names.is_sorted());
     names.len()
@@ -390,7 +395,13 @@ fn list_by_owner_equals_filtered_full_list() {
     let everything =
         |filter: &AllocationFilter, limit| harness.allocations_paged(limit, TENANT, filter);
     let pools = |filter: &PoolFilter, limit| {
-        all_pages(|after| harness.state.pools(&tenant, filter, after, limit).unwrap())
+        all_pages(|after| {
+            harness
+                .state
+                .lists()
+                .pools(&tenant, filter, after, limit)
+                .unwrap()
+        })
     };
     let all = everything(&AllocationFilter::default(), 100);
     let all_pools = pools(&PoolFilter::default(), 100);

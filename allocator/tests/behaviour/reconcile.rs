@@ -532,7 +532,10 @@ impl ReconcileModel {
 
 fn list_claims(harness: &StateHarness) -> Vec<ClaimView> {
     let filter = ClaimFilter::default();
-    let page = harness.state.claims(&name(TENANT), &filter, None, 1_000);
+    let page = harness
+        .state
+        .lists()
+        .claims(&name(TENANT), &filter, None, 1_000);
     page.unwrap().items
 }
 

@@ -341,6 +341,7 @@ fn repeated_restores_keep_counters_json_safe_and_history_searchable() {
     assert!(generations.is_sorted() && generations[60] < 1 << 53);
     let history = harness
         .state
+        .lists()
         .history(&HistoryFilter::default(), None, 1_000);
     let begun = |generation: &u64| {
         let mut holdings = history.items.iter();

@@ -94,7 +94,9 @@ fn history_beyond_retention_is_reported_as_compacted() {
     // An older allocation that still exists is known.
     let had = ask(Moment::Revision(oldest)).unwrap().lookup.claim.unwrap();
     assert_eq!(had.spec.name, name("held"));
-    let page = state.history(&HistoryFilter::default(), None, 2_000);
+    let page = state
+        .lists()
+        .history(&HistoryFilter::default(), None, 2_000);
     let held = page.items.last().unwrap();
     assert_eq!((&held.holder.1, held.from_revision), (&name("held"), None));
     assert!(page.items.len() < 600, "{}", page.items.len());

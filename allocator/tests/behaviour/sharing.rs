@@ -305,7 +305,7 @@ fn shared_pool_history_shows_names_only_to_the_holder() {
             claim: claim.map(name),
             ..HistoryFilter::default()
         };
-        let all = all_pages(|after| harness.state.history(&filter, after, limit));
+        let all = all_pages(|after| harness.state.lists().history(&filter, after, limit));
         let all = all.iter().map(|item| item.holder.1.to_string());
         all.collect::<Vec<_>>()
     };

@@ -184,61 +184,14 @@ impl PoolCreate {
             space: None,
             cidrs: Vec::new(),
         };
-        let PoolSpec {
-            tenant: _,
-            name: _,
-            source: _,
-            family,
-            owner,
-            min_prefix_length,
-            max_prefix_length,
-            default_prefix_length,
-            strategy,
-            usable_only,
-            private_only,
-            drain,
-            shared_with,
-            priority,
-            exclude,
-            subnet,
-            gateway,
-            network_config:
-                NetworkConfig {
-                    routes,
-                    dns,
-                    mtu,
-                    parameters,
-                },
-            lifecycle:
-                PoolLifecycle {
-                    grace_seconds,
-                    reclaim_policy,
-                    max_grace_seconds,
-                    allow_retain,
-                    max_ttl_seconds,
-                    return_by_name,
-                },
-            labels,
-            annotations,
-            description,
-            keep_empty_seconds,
-            sparse,
-            child_cidrs: _,
-            aliases: _,
-            classes,
-            scope,
-            carved_for,
-            reservations,
-            max_retention_seconds,
-            all_addresses,
-            exported: _,
-            manager,
-            dhcp_ranges,
-            taken_from,
-            former_addresses,
-            controllers,
-            vlan: VlanSettings { id, domain, ranges },
-        } = self.parse_spec(check, tenant, Ok(pool.clone()), Ok(source))?;
+        let spec = self.parse_spec(check, tenant, Ok(pool.clone()), Ok(source))?;
+        let mut changes = PoolChange::plain_changes(&spec);
+        let NetworkConfig {
+            routes,
+            dns,
+            parameters,
+            ..
+        } = spec.network_config;
         let parameters = parameters.map(|set| name::Labels::clone(&set));
         let parameters = parameters.map(|set| stated.labels_change("parameters", set));
         let dns = dns.map(|dns| {
@@ -251,95 +204,38 @@ impl PoolCreate {
             ];
             stated.filter_subfield_changes("dns", parts)
         });
-        let labels = stated.labels_change("labels", labels);
-        let annotations = stated.labels_change("annotations", annotations);
-        Ok(stated.filter_present_changes([
-            ("name", PoolChange::Name(name?)),
-            ("space", PoolChange::Space(space?)),
-            ("family", PoolChange::Family(family)),
-            ("parent", PoolChange::Parent(parent.transpose()?)),
-            ("prefixLength", PoolChange::PrefixLength(self.prefix_length)),
-            ("cidr", PoolChange::Cidr(cidr?)),
-            ("owner", PoolChange::Owner(owner)),
-            ("cidrs", PoolChange::Cidrs(cidrs?)),
-            (
-                "minPrefixLength",
-                PoolChange::MinPrefixLength(min_prefix_length),
-            ),
-            (
-                "maxPrefixLength",
-                PoolChange::MaxPrefixLength(max_prefix_length),
-            ),
-            (
-                "defaultPrefixLength",
-                PoolChange::DefaultPrefixLength(default_prefix_length),
-            ),
-            ("strategy", PoolChange::Strategy(strategy)),
-            ("usableOnly", PoolChange::UsableOnly(usable_only)),
-            ("privateOnly", PoolChange::PrivateOnly(private_only)),
-            ("drain", PoolChange::Drain(drain)),
-            ("sharedWith", PoolChange::SharedWith(shared_with)),
-            ("priority", PoolChange::Priority(priority)),
-            ("exclude", PoolChange::Exclude(exclude)),
-            ("subnet", PoolChange::Subnet(subnet)),
-            ("gateway", PoolChange::Gateway(gateway)),
-            (
-                "routes",
-                PoolChange::Routes(routes.map(|routes| routes.to_vec())),
-            ),
-            ("dns", PoolChange::Dns(dns)),
-            ("mtu", PoolChange::Mtu(mtu)),
-            ("parameters", PoolChange::Parameters(parameters)),
-            ("graceSeconds", PoolChange::GraceSeconds(grace_seconds)),
-            (
-                "maxGraceSeconds",
-                PoolChange::MaxGraceSeconds(max_grace_seconds),
-            ),
-            ("maxTtlSeconds", PoolChange::MaxTtlSeconds(max_ttl_seconds)),
-            ("reclaimPolicy", PoolChange::ReclaimPolicy(reclaim_policy)),
-            ("allowRetain", PoolChange::AllowRetain(allow_retain)),
-            ("labels", PoolChange::Labels(labels)),
-            ("annotations", PoolChange::Annotations(annotations)),
-            ("description", PoolChange::Description(description)),
-            (
-                "keepEmptySeconds",
-                PoolChange::KeepEmptySeconds(keep_empty_seconds),
-            ),
-            ("sparse", PoolChange::Sparse(sparse)),
-            ("allAddresses", PoolChange::AllAddresses(all_addresses)),
-            ("returnByName", PoolChange::ReturnByName(return_by_name)),
-            ("manager", PoolChange::Manager(manager)),
-            (
-                "dhcpRanges",
-                PoolChange::DhcpRanges {
-                    ranges: dhcp_ranges,
-                    grace_seconds: self.dhcp_grace_seconds,
-                },
-            ),
-            ("reclaim", PoolChange::Reclaim(reclaim?)),
-            (
-                "formerAddresses",
-                PoolChange::FormerAddresses(former_addresses.unwrap_or_default()),
-            ),
-            ("takenFrom", PoolChange::TakenFrom(taken_from)),
-            ("controllers", PoolChange::Controllers(controllers)),
-            ("vlan", PoolChange::Vlan(id)),
-            ("vlanDomain", PoolChange::VlanDomain(domain)),
-            ("vlanRanges", PoolChange::VlanRanges(ranges)),
-            (
-                "maxRetentionSeconds",
-                PoolChange::MaxRetentionSeconds(max_retention_seconds),
-            ),
-            ("classes", PoolChange::Classes(classes)),
-            (
-                "scope",
-                PoolChange::Scope(stated.labels_change("scope", scope)),
-            ),
-            ("carvedFor", PoolChange::CarvedFor(carved_for)),
-            (
-                "reservations",
-                PoolChange::Reservations(stated.reservations_changes(reservations)),
-            ),
-        ]))
+        changes.extend([
+            PoolChange::Name(name?),
+            PoolChange::Space(space?),
+            PoolChange::Family(spec.family),
+            PoolChange::Parent(parent.transpose()?),
+            PoolChange::PrefixLength(self.prefix_length),
+            PoolChange::Cidr(cidr?),
+            PoolChange::Owner(spec.owner),
+            PoolChange::Cidrs(cidrs?),
+            PoolChange::Routes(routes.map(|routes| routes.to_vec())),
+            PoolChange::Dns(dns),
+            PoolChange::Parameters(parameters),
+            PoolChange::Labels(stated.labels_change("labels", spec.labels)),
+            PoolChange::Annotations(stated.labels_change("annotations", spec.annotations)),
+            PoolChange::Scope(stated.labels_change("scope", spec.scope)),
+            PoolChange::CarvedFor(spec.carved_for),
+            PoolChange::Reservations(stated.reservations_changes(spec.reservations)),
+            PoolChange::Manager(spec.manager),
+            PoolChange::DhcpRanges {
+                ranges: spec.dhcp_ranges,
+                grace_seconds: self.dhcp_grace_seconds,
+            },
+            PoolChange::Reclaim(reclaim?),
+            PoolChange::FormerAddresses(spec.former_addresses.unwrap_or_default()),
+        ]);
+        changes.retain(|change| stated.has(change.field()));
+        // The state machine applies the changes in order, and reports the first that it refuses.
+        changes.sort_by_key(|change| {
+            PoolChange::FIELDS
+                .iter()
+                .position(|it| *it == change.field())
+        });
+        Ok(changes)
     }
 }

@@ -54,7 +54,7 @@ pub struct PoolStatus {
     #[schema(value_type = Vec<String>)]
     pub taken_from: Vec<Name>,
     /// The pool's former gateway, network, broadcast, anycast and DHCP addresses, which stay reserved because hosts may
-    /// still use them. Absent before state version 6.
+    /// still use them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_addresses: Option<Vec<FormerAddresses>>,
     /// The ranges that a DHCP server may lease: `dhcpRanges` without the claims, gateways and unusable addresses in
@@ -165,8 +165,7 @@ pub struct ResolvedCidr {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub gateway_rule: Option<GatewayRule>,
-    /// Whether child pools share this CIDR's subnet, instead of being subnets of their own. Absent before state version
-    /// 5.
+    /// Whether child pools share this CIDR's subnet, instead of being subnets of their own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flat: Option<bool>,
 }
@@ -288,10 +287,7 @@ impl From<&PoolView> for PoolStatus {
         let own_vlan = view.spec.vlan_text();
         let vlan = match own_vlan {
             Some(text) => vlan::id_in_text(text),
-            None => view
-                .vlan
-                .id
-                .or_else(|| vlan::id_in_parameters(&view.network_config)),
+            None => view.vlan.id,
         };
         Self {
             phase: PoolPhase::of(view.draining_since_ms, view.exhausted_since_ms),

@@ -25,7 +25,7 @@ pub struct RecoveryReport {
     /// message.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<String>,
-    /// Further facts about the host, such as the gateways of its pods. Needs state version 6.
+    /// Further facts about the host, such as the gateways of its pods.
     #[serde(default, skip_serializing_if = "HostDetails::is_empty")]
     pub details: HostDetails,
     /// The hosts to wait for in a roll call, in which hosts report the addresses of their running pods. A list of hosts

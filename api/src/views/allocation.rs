@@ -47,7 +47,7 @@ pub struct Allocation {
     pub reason: Option<String>,
     /// Why the pool itself reserves the block: `Gateway`, `FormerGateway`, `NetworkAddress`, `BroadcastAddress`,
     /// `AnycastAddress`, `EndReservation`, `Exclusion`, `DhcpRange` or `FormerDhcpRange`. Later versions may add
-    /// values. Absent for other allocations, and before state version 5.
+    /// values. Absent for other allocations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reserved_as: Option<String>,
     /// The `owner` of the claim or child pool that holds the block. Absent if the holder has none, or belongs to a

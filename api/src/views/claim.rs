@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use ipam_types::command::{ClaimFrom, Manager, Placement};
 use ipam_types::lifecycle::ReclaimPolicy;
+use ipam_types::manager_keys;
 use ipam_types::name::{Name, Owner};
 use ipam_types::prefix::{Address, Family};
 use ipam_types::view::{ClaimView, Phase};
@@ -200,7 +201,7 @@ pub struct ClaimStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manager: Option<String>,
     /// Whether the claim has moved from this block to another, so that no claim gets this block back during its grace
-    /// period. Present only for a block in its grace period, and from state version 6 on.
+    /// period. Present only for a block in its grace period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved: Option<bool>,
     /// Whether the claim's pool took the claim over from another pool when it was inserted. Present only if the pool
@@ -312,9 +313,7 @@ impl From<&ClaimView> for ClaimStatus {
             dns: view.network_config.dns.as_deref().map(Dns::from),
             mtu: view.network_config.mtu,
             parameters: view.network_config.parameters.as_deref().map(Labels::from),
-            vlan: view
-                .vlan
-                .or_else(|| crate::vlan::id_in_parameters(&view.network_config)),
+            vlan: view.vlan,
             pool,
             generation: view.generation,
             grown_from: view.grown_from,

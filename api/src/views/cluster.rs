@@ -46,7 +46,7 @@ pub struct Cluster {
     pub test_clock: bool,
     /// The cluster's members, in order of ID.
     pub members: Vec<Member>,
-    /// The times of the latest backups. Absent if the responding node runs version 0.5.0 or older.
+    /// The times of the latest backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupStatus>,
     /// A follow-up step for the operator, if one is needed.

@@ -20,7 +20,7 @@ pub struct HistoryPage<L> {
     /// The page's items, next page token and revision.
     #[serde(flatten)]
     pub list: L,
-    /// The start of the retained history. Nodes of version 0.2.0 omit it.
+    /// The start of the retained history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_since: Option<Time>,
     /// The periods of the history that were lost in a restore from a backup, oldest first. Absent if there are none.

@@ -83,21 +83,21 @@ pub struct TenantRecovery {
     /// restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_revision: Option<u64>,
-    /// The last restore. Absent if the cluster was never restored, or if the node is older than version 0.6.0.
+    /// The last restore. Absent if the cluster was never restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<EventRestore>,
     /// How recent and complete the restored state is. It lists and counts no recent pools, because those may belong to
     /// other tenants. Present only during a recovery, and from version 0.7.0 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail: Option<RestoredTail>,
-    /// The cluster's ID, which changes with every restore. Absent if the node is older than version 0.6.0.
+    /// The cluster's ID, which changes with every restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<Hex128>,
     /// The reports that hosts have sent since the last restore, in order of host name. A caller with the role `node`
     /// sees only its own host.
     pub hosts: Vec<HostReport>,
     /// Whether a roll call is in progress: ipamd waits for the hosts to report their addresses, and new pods get no
-    /// address meanwhile. Absent before state version 6.
+    /// address meanwhile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roll_call: Option<bool>,
     /// The hosts that have not yet reported in the roll call. Absent if there are none.

@@ -1,9 +1,10 @@
 //! Collects a fault test's history from concurrent clients, and writes and reads it as JSON lines.
 
 use std::io::{BufRead, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{ClientOp, HistoryEvent, HistoryLine};
 
@@ -43,8 +44,8 @@ impl HistoryRecorder {
         self.lock().lines.clone()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, HistoryRecorderState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, HistoryRecorderState> {
+        self.0.lock()
     }
 }
 

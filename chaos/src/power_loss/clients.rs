@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
@@ -12,6 +12,7 @@ use cluster_tests::http::Connection;
 use cluster_tests::ledger::ClaimLedger;
 use cluster_tests::tenant::{Allocation, Tenant};
 use cluster_tests::wait;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -51,7 +52,7 @@ impl PowerLossClients {
     }
 
     pub(super) fn ledger(&self) -> MutexGuard<'_, ClaimLedger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ledger.lock()
     }
 
     /// Adopts the cluster's list as the starting point of the next round, which resolves the operations that were in
@@ -177,6 +178,6 @@ impl PowerLossClient {
     }
 
     fn lock(&self) -> MutexGuard<'_, ClaimLedger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ledger.lock()
     }
 }

@@ -1,10 +1,11 @@
 //! Polls the nodes during a fault test to find the current Raft leader, and records leader changes.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster_tests::http::Connection;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
@@ -83,6 +84,6 @@ impl LeaderTracker {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, NodeLeadershipStatus>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -1,9 +1,10 @@
 //! The shared recorder of a fault test: collects the timestamped history and the violations found during the run.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster_tests::requirements::print_uncaptured;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::history::{ClientOp, HistoryEvent, HistoryLine, HistoryRecorder, Reply};
@@ -138,10 +139,7 @@ impl RunRecorder {
     }
 
     fn lock(&self) -> MutexGuard<'_, RunRecords> {
-        self.0
-            .records
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.0.records.lock()
     }
 }
 

@@ -20,6 +20,7 @@ pub(super) fn list_all_claims(replica: &Replica) -> Result<(u64, Vec<ClaimedBloc
         loop {
             let filter = ClaimFilter::default();
             let page = state
+                .lists()
                 .claims(
                     &pools::workload_tenant(),
                     &filter,

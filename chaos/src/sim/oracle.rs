@@ -2,8 +2,10 @@
 //! know.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::clients::pools;
 use super::ledger::{DisasterRecoveryStage, PodAndTokenLedger};
@@ -74,6 +76,6 @@ impl Oracle {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, OracleState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

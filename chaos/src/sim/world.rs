@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use node::replica::{
     ClusterStatus, Health, PeerListen, Placement, Replica, ReplicaOptions, Timers,
 };
+use parking_lot::{Mutex, MutexGuard};
 use raft_store::checkpoint::MemoryBackend;
 use raft_store::env::Env;
 use raft_store::env::sim::{SimEnv, SimFs};
@@ -163,7 +164,7 @@ impl SimulatedHost {
     }
 
     fn lock(&self) -> MutexGuard<'_, SimulatedHostState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

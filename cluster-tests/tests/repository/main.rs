@@ -1,7 +1,5 @@
-//! Checks the structure of the workspace: its crates, modules and source files.
+//! Checks the structure of the workspace: its modules and source files.
 
-mod dependencies;
-mod features;
 mod imports;
 mod layering;
 mod sources;

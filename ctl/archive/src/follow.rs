@@ -7,7 +7,7 @@ use api::plural::counted;
 use api::requests::query::LIMIT_MAX;
 use api::scalar::{Hex128, Time};
 use api::views::{EventPage, EventRestore, Holding, LoggedAllocation};
-use client::{Client, Consistency, Error, Filter, Pager};
+use client::{Client, Consistency, Filter, Pager};
 use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;

@@ -383,7 +383,7 @@ impl<'a> ApplyRun<'a> {
         &self,
         document: &ManifestDocument,
     ) -> Result<ApplyStep, client::Error> {
-        let (client, key, mut request) = (&self.context.client, &document.key, document.creation());
+        let (client, key, request) = (&self.context.client, &document.key, document.creation());
         let mut step = ApplyStep::new(ApplyAction::Create, key);
         if !self.is_plan {
             step.blocks = blocks_in_response(&create_object(client, key, request).await?);

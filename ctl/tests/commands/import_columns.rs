@@ -194,9 +194,9 @@ async fn a_flag_reaches_one_column_of_one_table() {
 }
 
 #[tokio::test]
-async fn the_paragraphs_of_markdown_are_the_title_and_the_first_column() {
+async fn the_paragraphs_of_markdown_are_the_title() {
     let text = "| IP | Name |\n|--|--|\n| 10.2.3.5 | a |\n\nThe NAS has 10.2.3.9\n";
     assert_says(text, 1, &["--column 'title=ignore'"]).await;
     assert_claims(text, "--column title=ignore", "3.5 a").await;
-    assert_claims(text, "--column column1=reserved", "3.5 a, 3.9").await;
+    assert_claims(text, "--column title=reserved", "3.5 a, 3.9").await;
 }

@@ -102,6 +102,11 @@ async fn export_of_an_unknown_pool_fails_but_that_of_an_empty_one_has_headings()
         ("GET /v1/tenants/acme/allocations?*", 200, nothing()),
         ("GET /v1/tenants/acme/pools?*", 200, nothing()),
         (
+            "GET /v1/tenants/acme/recovery?*",
+            200,
+            json!({ "active": false, "hosts": [] }),
+        ),
+        (
             "GET /v1/tenants/acme/pools/p?*",
             200,
             super::edits::pool_json(),

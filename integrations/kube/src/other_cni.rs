@@ -35,7 +35,7 @@ impl OtherCniFlags {
                 .find(|it| self.is_in_the_way(it, *cidr, installed))
             {
                 bail!(
-                    "another CNI or network uses the range {cidr}: a host has a route to {} that ipamd did not add. Choose a range that does not overlap. If that CNI is gone, remove its bridge and routes from every host. See \"Replace a CNI\" in docs/guides/kubernetes.md",
+                    "another CNI or network uses the range {cidr}: a host has a route to {} that ipamd did not add. Choose a range that does not overlap. If that CNI is gone, remove its bridge and routes from every host. See \"Replace a CNI\" in docs/guides/pod-network.md",
                     route.destination
                 );
             }

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::iter;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -11,10 +10,9 @@ use allocator::rules;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use ipam_types::answer::{Answer, Outcome, Swept};
+use ipam_types::answer::{Answer, Swept};
 use ipam_types::command::{Command, Envelope};
 use ipam_types::settings::{EVENTS_AGE_SECONDS_DEFAULT, SettingChange, SettingsEdit};
-use ipam_types::view::EventId;
 use raft_store::AppliedState;
 use raft_store::codec::EncodedCommand;
 use raft_store::types::Payload;
@@ -22,6 +20,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::completion::ResultSender;
+use super::expiries::{EXPIRIES_PER_COMMAND_MAX, log_expiries};
 use super::forward::{ForwardWindow, ForwardedBatch};
 use super::intake::{QueuedCommand, SubmissionQueue, refuse_commands};
 use super::queue::{BatchQueue, BatchQueueItem, COMMANDS_PER_ENTRY_MAX};
@@ -29,7 +28,6 @@ use super::{CommandResponse, ProposalError};
 use crate::clock::{CommitProgress, LogClock};
 use crate::consensus::route::{LeaderRoute, LeaderRouter};
 use crate::consensus::{Consensus, LeadershipStatus, ProposalFailure, ProposalOutcome, Timers};
-use crate::logging::events;
 use crate::metrics::{lifecycle, stages};
 use crate::peers::wire::NotProposed;
 
@@ -37,8 +35,6 @@ use crate::peers::wire::NotProposed;
 const CLOCK_TICK_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the leader proposes an `Expire` command while a claim lease or grace period is pending.
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum number of allocations that one `Expire` command ends. It is low, so that other commands are not delayed.
-const EXPIRIES_PER_COMMAND_MAX: u32 = 250;
 /// How often a leader that has lost contact with its quorum checks again.
 const QUORUM_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The resolution of Tokio's timers, and so the shortest time for which the driver sleeps.
@@ -364,27 +360,7 @@ impl BatcherDriver {
         if answer.swept.more {
             self.expiry_check_at = Instant::now();
         }
-        self.log_expiries(answer);
-    }
-
-    /// Logs the claim leases and grace periods that a command ended. The command is either an `Expire`, or a claim that
-    /// ended overdue allocations to make room in a full pool.
-    fn log_expiries(&self, answer: &Answer) {
-        if answer.swept == Swept::default() {
-            return;
-        }
-        let revisions = command_revision_range(answer);
-        let after = EventId::end_of(revisions.start().saturating_sub(1));
-        let events = self.dependencies.applied.read(|state| {
-            let limit = usize::try_from(EXPIRIES_PER_COMMAND_MAX).unwrap_or(usize::MAX);
-            state.events(Some(after), limit)
-        });
-        // Events that were already dropped from the history cannot be logged.
-        for event in events.iter().flat_map(|page| &page.items) {
-            if revisions.contains(&event.id.revision) {
-                events::log_lease_or_grace_expiry(event);
-            }
-        }
+        log_expiries(&self.dependencies.applied, answer);
     }
 
     /// Returns whether the cluster's first command, `Form`, has been applied. If it has not, and no entry is in flight,
@@ -531,7 +507,7 @@ impl BatcherDriver {
         for (done, answer) in landed.commands.into_iter().zip(applied.answers) {
             match done {
                 Some(done) => {
-                    self.log_expiries(&answer);
+                    log_expiries(&self.dependencies.applied, &answer);
                     done.complete(Ok(CommandResponse {
                         answer,
                         index: applied.index,
@@ -542,19 +518,6 @@ impl BatcherDriver {
             }
         }
     }
-}
-
-/// The range of revisions that a command created. Only a batch that is not atomic can create more than one.
-fn command_revision_range(answer: &Answer) -> RangeInclusive<u64> {
-    let of_part = |part: &Outcome| match part {
-        Outcome::ClaimCreated(claim) | Outcome::ClaimReleased(claim) => Some(claim.revision),
-        _ => None,
-    };
-    let first = match &answer.result {
-        Ok(Outcome::Batch(parts)) => parts.iter().flatten().filter_map(of_part).min(),
-        Ok(_) | Err(_) => None,
-    };
-    first.unwrap_or(answer.revision)..=answer.revision
 }
 
 fn fail_all_commands(commands: Vec<Option<ResultSender>>, reason: ProposalError) {

@@ -11,6 +11,7 @@
 mod capacity;
 mod completion;
 mod driver;
+mod expiries;
 mod forward;
 mod intake;
 mod queue;

@@ -1,6 +1,5 @@
 //! The request as a handler receives it, with accessors for its path, query, headers and body.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use api::headers::MERGE_PATCH;
@@ -15,6 +14,7 @@ use hyper::body::Body as _;
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HOST, IF_MATCH, IF_NONE_MATCH};
 use hyper::{HeaderMap, Method, Version};
 use ipam_types::name::Name;
+use parking_lot::Mutex;
 
 use super::Limits;
 use super::access::{AccessRequest, RequestAuthorization};
@@ -187,7 +187,7 @@ impl ApiRequest {
     }
 
     fn take_body(&mut self) -> Body {
-        std::mem::take(self.body.get_mut().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(self.body.get_mut())
     }
 
     /// Checks that the media type is JSON, and reads the whole body.

@@ -75,7 +75,9 @@ pub(super) fn pool_allocations(
     filter.pool = Some(pool.spec.name.clone());
     let (tenant, mut allocations, mut after) = (&pool.spec.tenant, Vec::new(), None);
     while let Ok(page) =
-        state.allocations(tenant, &filter, after.as_ref(), limit - allocations.len())
+        state
+            .lists()
+            .allocations(tenant, &filter, after.as_ref(), limit - allocations.len())
     {
         allocations.extend(page.items);
         after = page.next;

@@ -1,13 +1,14 @@
 //! Metrics for the claims and releases that this node handled, by pool.
 
 use std::collections::HashMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ipam_types::name::Name;
 use ipam_types::owners::PoolTally;
 use ipam_types::prefix::Family;
 use metrics::{Counter, Histogram, Unit};
+use parking_lot::RwLock;
 
 use super::cardinality::{OTHER_POOLS_LABEL, POOLS_WITH_OWN_SERIES_MAX};
 
@@ -118,7 +119,7 @@ impl AllocationMetrics {
     }
 
     fn existing_counters(&self, tenant: &Name, pool: &Name) -> Option<Arc<PoolCounters>> {
-        let named = self.counters.read().unwrap_or_else(PoisonError::into_inner);
+        let named = self.counters.read();
         named
             .pools
             .get(tenant)
@@ -135,10 +136,7 @@ impl AllocationMetrics {
         if let Some(counters) = self.existing_counters(tenant, pool) {
             return counters;
         }
-        let mut named = self
-            .counters
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut named = self.counters.write();
         let named = &mut *named;
         if named.count >= POOLS_WITH_OWN_SERIES_MAX {
             return Arc::new(PoolCounters::new(

@@ -25,8 +25,11 @@ pub(super) fn require_no_lost_claims(
     let (mut count, mut listed, mut after) = (0, Vec::new(), None);
     let all = ClaimFilter::default();
     loop {
-        let page =
-            ours.read(|state| state.claims_everywhere(&all, after.as_ref(), CLAIMS_PER_LOCK));
+        let page = ours.read(|state| {
+            state
+                .lists()
+                .claims_everywhere(&all, after.as_ref(), CLAIMS_PER_LOCK)
+        });
         for claim in &page.items {
             if claim.generation > generation
                 || knows_name(leader, claim)

@@ -160,7 +160,7 @@ function proposedName({ name = "", parent = "", cidr = "", labels = "", vlanDoma
 async function createRequest(tenant, values, edited) {
   if (values.name && pools.byName.has(values.name)) throw refusal("name", nameTakenSentence(values.name, poolOf));
   const place = readPlacement(tenant, values);
-  const { body, flags } = await poolEdit(edited, undefined, place.parent);
+  const { body, flags } = poolEdit(edited, undefined, place.parent);
   const owner = values.owner || undefined;
   return {
     method: "POST",

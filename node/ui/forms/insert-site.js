@@ -20,7 +20,7 @@ import { poolEdit } from "./pool-fields.js";
  * @param {() => void} onInserted
  */
 export async function insertSite(tenant, { name = "", cidr, parent, space, owner }, settings, onInserted) {
-  const { body, flags } = await poolEdit(settings, undefined, pools.byName.get(parent ?? ""));
+  const { body, flags } = poolEdit(settings, undefined, pools.byName.get(parent ?? ""));
   const edit = {
     method: "PATCH",
     path: tenantPath(tenant, "pools", name),

@@ -181,7 +181,7 @@ export function withoutVlanKeys(pool) {
  * @param {Pool} [pool] Absent for a new pool.
  * @param {Pool} [parent]
  */
-export async function poolEdit({ parameters, vlan, ...edited }, pool, parent) {
+export function poolEdit({ parameters, vlan, ...edited }, pool, parent) {
   const inherited = parent?.status;
   for (const [field, text] of Object.entries({ labels: edited.labels, parameters }))
     if (Object.hasOwn(parseLabels(text, field), "vlan")) throw refusal(field, 'Enter vlan in the field "VLAN".');
@@ -200,7 +200,7 @@ export async function poolEdit({ parameters, vlan, ...edited }, pool, parent) {
   if (Object.values(body.reservations ?? {}).includes(null)) Object.assign(flags, EDITOR);
   if (body.dns) editDns(body, flags, pool?.dns, inherited?.dns);
   editParameters(body, flags, { text: parameters, hasNewVlan: Boolean(vlan) }, pool, inherited?.parameters);
-  if (vlan !== undefined) await editVlan({ body, flags }, vlan, pool, parent);
+  if (vlan !== undefined) editVlan({ body, flags }, vlan, pool, parent);
   flags.inherit = ["routes", "dns", "mtu", "parameters"].filter((name) => body[name] === null);
   return { body, flags };
 }

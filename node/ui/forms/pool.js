@@ -42,7 +42,7 @@ export function editPool(tenant, pool) {
     adapt: (form) => showInherited(form, pool, parentOf(pool)),
     remedy: (problem, form) => vlanRemedy(tenant, problem, form, parentOf(pool)),
     request: async (_, edited) => {
-      const { body, flags } = await poolEdit(edited, pool, parentOf(pool));
+      const { body, flags } = poolEdit(edited, pool, parentOf(pool));
       const cidrs = edited.cidrs === undefined ? status.allocatedCIDRs : lines(edited.cidrs);
       const add = cidrs.filter((cidr) => !status.allocatedCIDRs.includes(cidr));
       const remove = status.allocatedCIDRs.filter((cidr) => !cidrs.includes(cidr));

@@ -253,7 +253,7 @@ fn decode_current_checkpoint(
     let (_, record) = record.ok_or_else(|| {
         corruption_error("the row that names the current checkpoint is damaged".to_owned())
     })?;
-    debug_assert!(
+    assert!(
         record.len() <= CurrentRecord::SIZE_MAX,
         "the row was written by us"
     );

@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use crate::record::{MemoryFootprint, network_config_footprint};
 use crate::rules::VersionedRule;
 use crate::state::find::{claim_find, resolve_pool_reference, tenant_find_or_reject};
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::store::txn::Txn;
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
@@ -83,42 +84,45 @@ pub(crate) fn batch_apply_non_atomic(
     Ok(Outcome::Batch(results))
 }
 
-/// Estimates how many bytes a batch's result copies from the state.
-/// Implements [`State::batch_answer_bytes`](crate::State::batch_answer_bytes).
-pub(crate) fn batch_answer_bytes(store: &Store, operations: &[Operation]) -> u64 {
-    let config =
-        |pool| network_config_footprint(&effective_network_config(store, store.pool(pool)));
-    let sizes = operations.iter().filter_map(|operation| {
-        let (tenant, name) = match operation {
-            Operation::CreateClaim(spec) => (&spec.tenant, &spec.name),
-            Operation::ReleaseClaim(release) => (&release.tenant, &release.name),
-        };
-        let tenant = tenant_find_or_reject(store, tenant).ok()?;
-        match (claim_find(store, tenant, name), operation) {
-            (Some(id), _) => {
-                let allocation = store.allocation(id);
-                Some(
-                    allocation
-                        .footprint()
-                        .saturating_add(config(allocation.pool)),
-                )
+impl State {
+    /// Estimates how many bytes a batch's result copies from the state: existing and released claims, and the network
+    /// configuration of their pools.
+    pub fn batch_answer_bytes(&self, operations: &[Operation]) -> u64 {
+        let store = &self.store;
+        let config =
+            |pool| network_config_footprint(&effective_network_config(store, store.pool(pool)));
+        let sizes = operations.iter().filter_map(|operation| {
+            let (tenant, name) = match operation {
+                Operation::CreateClaim(spec) => (&spec.tenant, &spec.name),
+                Operation::ReleaseClaim(release) => (&release.tenant, &release.name),
+            };
+            let tenant = tenant_find_or_reject(store, tenant).ok()?;
+            match (claim_find(store, tenant, name), operation) {
+                (Some(id), _) => {
+                    let allocation = store.allocation(id);
+                    Some(
+                        allocation
+                            .footprint()
+                            .saturating_add(config(allocation.pool)),
+                    )
+                }
+                (None, Operation::CreateClaim(spec)) => {
+                    resolve_pool_reference(store, (tenant, &spec.tenant), spec.pool()?)
+                        .ok()
+                        .map(config)
+                }
+                (None, Operation::ReleaseClaim(_)) => Some(
+                    store
+                        .index()
+                        .ended
+                        .newest_by_claim_name(store.tables(), store.tenant(tenant), name)?
+                        .history_size_bytes(),
+                ),
             }
-            (None, Operation::CreateClaim(spec)) => {
-                resolve_pool_reference(store, (tenant, &spec.tenant), spec.pool()?)
-                    .ok()
-                    .map(config)
-            }
-            (None, Operation::ReleaseClaim(_)) => Some(
-                store
-                    .index()
-                    .ended
-                    .newest_by_claim_name(store.tables(), store.tenant(tenant), name)?
-                    .history_size_bytes(),
-            ),
-        }
-    });
-    let bytes = sizes.fold(0, u64::saturating_add);
-    bytes.min(batch_response_bytes_max(store))
+        });
+        let bytes = sizes.fold(0, u64::saturating_add);
+        bytes.min(batch_response_bytes_max(store))
+    }
 }
 
 /// Returns how many bytes a batch's result may copy from the state. There is no limit without a memory budget, and so

@@ -14,6 +14,7 @@ use crate::record::{Pool, PoolId};
 use crate::state::find::{last_pool_change, pool_find_or_reject};
 use crate::state::pools::create::pool_create;
 use crate::state::pools::edit::pool_edit;
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::txn::Txn;
@@ -30,15 +31,14 @@ use crate::types::{
 use super::batch::operations_apply_atomic;
 use super::cascade::pool_cascade_delete;
 
-/// Returns the record of the pool's last write as a slice, or `None` if there is no such pool or record.
-/// Implements [`State::slice_record`](crate::State::slice_record).
-pub(crate) fn slice_record<'s>(
-    store: &'s Store,
-    tenant: &Name,
-    pool: &Name,
-) -> Option<&'s SliceRecord> {
-    let id = pool_find_or_reject(store, tenant, pool).ok()?;
-    store.pool(id).slice.as_deref()
+impl State {
+    /// The record that the last write of a `SliceConfig` stored with its pool; `None` if the pool does not exist or has
+    /// no such record.
+    pub fn slice_record<'s>(&'s self, tenant: &Name, pool: &Name) -> Option<&'s SliceRecord> {
+        let store = &self.store;
+        let id = pool_find_or_reject(store, tenant, pool).ok()?;
+        store.pool(id).slice.as_deref()
+    }
 }
 
 pub(crate) fn slice_write(txn: &mut Txn<'_>, write: &SliceWrite) -> Result<Outcome, Rejection> {

@@ -30,7 +30,7 @@ use crate::state::claims::recover::{
     claim_pool_containing, end_replaced_claim, evict_backup_allocations,
     is_unrecovered_backup_claim,
 };
-use crate::state::classes::claim::{claim_create_from_class, imported_class_check};
+use crate::state::classes::claim::{CreateClaim, claim_create_from_class, imported_class_check};
 use crate::state::find::{claim_find, tenant_find_or_reject};
 use crate::state::managers::manager_to_store;
 use crate::state::pools::closing::check_pool_open;
@@ -54,10 +54,11 @@ pub(super) fn claim_import(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
     status: ExportedStatus,
+    create: CreateClaim,
 ) -> Result<Outcome, Rejection> {
     let tenant = tenant_find_or_reject(txn.store(), &spec.tenant)?;
     if let Some(choice) = spec.class().filter(|_| spec.is_range()) {
-        return range_claim_import(txn, spec, choice, status, tenant);
+        return range_claim_import(txn, spec, choice, status, tenant, create);
     }
     let (pool, cidr) = validate_claim_import(txn.store(), txn.pool_limit(), spec, status, tenant)?;
     if let Some(id) = import_find_existing_claim(txn.store(), spec, status, tenant, (pool, cidr)) {
@@ -117,6 +118,7 @@ fn range_claim_import(
     choice: &ClassChoice,
     status: ExportedStatus,
     tenant: TenantId,
+    create: CreateClaim,
 ) -> Result<Outcome, Rejection> {
     if status.phase == Phase::Released || status.ends_at_ms.is_some() {
         return Err(range_claim_field_rejection("exported"));
@@ -129,7 +131,7 @@ fn range_claim_import(
     let store = txn.store();
     let restored = (claim_find(store, tenant, &spec.name))
         .filter(|id| spec.recovery && is_unrecovered_backup_claim(store, *id));
-    let mut outcome = claim_create_from_class(txn, &plain, choice)?;
+    let mut outcome = claim_create_from_class(txn, &plain, choice, create)?;
     if let Some(id) = restored
         && let Outcome::ClaimRepeated(view) = &mut outcome
     {

@@ -36,7 +36,7 @@ use super::returns::{
     grace_block_reuse_commit, own_grace_block,
 };
 
-pub(super) fn claim_decide_and_execute(
+pub(crate) fn claim_decide_and_execute(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
 ) -> Result<Outcome, Rejection> {

@@ -17,6 +17,7 @@ use crate::rules::VersionedRule;
 use crate::state::find::{containment_chains, pool_find_or_reject, tenant_find_or_reject};
 use crate::state::pools::delete::pool_delete_commit;
 use crate::state::pools::former_expiry::{expire_former_dhcp_ranges, reclaim_former_addresses};
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::store::txn::{RequestActor, Txn};
 use crate::state::views::pools::pool_view;
@@ -135,20 +136,25 @@ fn freeable_overdue_allocations(store: &Store, pool: PoolId) -> impl Iterator<It
         .take(EXPIRY_SWEEP_ENDED_MAX)
 }
 
-/// Estimates when a full pool will have a free block of this length again, and counts its blocks in a grace period.
-/// Implements [`State::coming_free`](crate::State::coming_free).
-pub(crate) fn coming_free(
-    store: &Store,
-    tenant: &Name,
-    pool: &Name,
-    length: u8,
-) -> Result<ComingFree, Rejection> {
-    let pool = pool_find_or_reject(store, tenant, pool)?;
-    let end_ms = next_block_free_at_ms(store, pool, length);
-    Ok(ComingFree {
-        kept: pool_view(store, pool).claims.released,
-        at_ms: end_ms.map(|end_ms| store.clock().earliest_wall_ms_at(end_ms)),
-    })
+impl State {
+    /// Estimates when a full pool will have a free block of this length again.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn coming_free(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        length: u8,
+    ) -> Result<ComingFree, Rejection> {
+        let store = &self.store;
+        let pool = pool_find_or_reject(store, tenant, pool)?;
+        let end_ms = next_block_free_at_ms(store, pool, length);
+        Ok(ComingFree {
+            kept: pool_view(store, pool).claims.released,
+            at_ms: end_ms.map(|end_ms| store.clock().earliest_wall_ms_at(end_ms)),
+        })
+    }
 }
 
 /// Returns the log clock time at which a block of this length becomes free in the pool, possibly because several
@@ -288,7 +294,7 @@ pub(crate) fn with_expiry_sweep(
 /// Runs `attempt` and, if it finds a pool full, ends overdue allocations and retries, like `with_expiry_sweep`. A claim
 /// may have tried several pools, so this goes through the pools of `claim_candidate_pools` in order, until the claim
 /// succeeds.
-pub(super) fn claim_with_expiry_sweep(
+pub(crate) fn claim_with_expiry_sweep(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
     attempt: impl Fn(&mut Txn<'_>) -> Result<Outcome, Rejection>,

@@ -21,7 +21,7 @@ use super::pool_selection::{claim_candidate_pools, node_block_owner};
 
 /// Allocates from the first of the host's blocks (its child pools) that has space. If none has space, creates another
 /// child pool in the same write, unless the host already has `blocks_max` of them.
-pub(super) fn claim_from_node_blocks(
+pub(crate) fn claim_from_node_blocks(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
     node: &NodeBlock,

@@ -10,6 +10,7 @@ use crate::state::find::{
     is_child_of_referenced_pool, resolve_pool_or_alias, resolve_pools_for_block,
     tenant_and_pool_name, tenant_find_or_reject,
 };
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::store::pool_limit::{PoolLimit, is_within_pool_limit};
 use crate::state::validation::invalid_field_rejection;
@@ -86,15 +87,13 @@ pub(super) fn move_preferred_pool_first(
     Ok(())
 }
 
-/// Returns the tenant and name of each pool that matches the selector.
-/// Implements [`State::pools_selected`](crate::State::pools_selected).
-pub(crate) fn pools_selected(
-    store: &Store,
-    caller: &Name,
-    selector: &PoolSelector,
-) -> Vec<(Name, Name)> {
-    let pools = pools_matching_selector(store, None, caller, selector).into_iter();
-    pools.map(|id| tenant_and_pool_name(store, id)).collect()
+impl State {
+    /// The tenant and name of each pool that matches the selector, in the order in which they are tried.
+    pub fn pools_selected(&self, caller: &Name, selector: &PoolSelector) -> Vec<(Name, Name)> {
+        let store = &self.store;
+        let pools = pools_matching_selector(store, None, caller, selector).into_iter();
+        pools.map(|id| tenant_and_pool_name(store, id)).collect()
+    }
 }
 
 /// The pools that match the selector and are visible to the caller, in the order in which they are tried.

@@ -1,7 +1,7 @@
 //! Recovery claims, with which a client re-registers a block that it still uses after a restore from a backup.
 //!
 //! A restore closes every pool to ordinary claims, because the backup may be out of date. This module also recovers
-//! pools, and `claim_create_or_recover` routes a claim to the ordinary path or to the recovery path.
+//! pools.
 //!
 //! Invariants:
 //! 1. In a closed pool, a recovery claim replaces the backup's claims that overlap its block or have its name. It never
@@ -42,12 +42,10 @@ use crate::types::{
 
 use super::checks::validate_claim_fields;
 use super::create::{claim_decide_and_execute, claim_decide_in_pool, execute_claim_decision};
-use super::expiry::claim_with_expiry_sweep;
 use super::idempotency::first_differing_claim_field;
 use super::lifecycle::update_allocation_lifecycle;
 use super::node_block::{
-    claim_from_node_blocks, next_node_block_spec, reword_node_block_rejection,
-    validate_node_block_fields,
+    next_node_block_spec, reword_node_block_rejection, validate_node_block_fields,
 };
 use super::pool_selection::claim_candidate_pools;
 use super::release::allocation_free_commit;
@@ -55,7 +53,7 @@ use super::release::allocation_free_commit;
 /// Maximum number of allocations that one recovery claim or pool replaces.
 const RECOVERY_REPLACEMENTS_MAX: u64 = 65_536;
 
-fn claim_recover(txn: &mut Txn<'_>, spec: &ClaimSpec) -> Result<Outcome, Rejection> {
+pub(crate) fn claim_recover(txn: &mut Txn<'_>, spec: &ClaimSpec) -> Result<Outcome, Rejection> {
     txn.with_rollback_on_rejection(|txn| claim_recover_attempt(txn, spec))
 }
 
@@ -358,21 +356,6 @@ fn allocations_overlapping(
         RECOVERY_REPLACEMENTS_MAX,
     )?;
     Ok(allocations)
-}
-
-/// Creates an ordinary claim, a claim with `nodeBlock` or a recovery claim. For a claim of a class, the caller must
-/// already have carved the class's pools.
-pub(crate) fn claim_create_or_recover(
-    txn: &mut Txn<'_>,
-    spec: &ClaimSpec,
-) -> Result<Outcome, Rejection> {
-    if spec.recovery {
-        return claim_recover(txn, spec);
-    }
-    match &spec.node_block {
-        None => claim_with_expiry_sweep(txn, spec, |txn| claim_decide_and_execute(txn, spec)),
-        Some(node) => claim_from_node_blocks(txn, spec, node),
-    }
 }
 
 pub(crate) fn missing_cidr_rejection() -> Rejection {

@@ -37,8 +37,9 @@ use crate::types::{
     Outcome, Phase, PoolRef, Prefix, Rejection,
 };
 
+use super::create::claim_decide_and_execute;
+use super::expiry::claim_with_expiry_sweep;
 use super::record::optional_fields_from_spec;
-use super::recover::claim_create_or_recover;
 use super::release::{grace_period_begin, grace_period_seconds};
 use super::succession::{GenerationEventKinds, replace_with_next_generation};
 use super::taken_in::is_claim_at_move_target;
@@ -141,7 +142,7 @@ pub(crate) fn claim_move(txn: &mut Txn<'_>, request: &ClaimMove) -> Result<Outco
     let past = previous_allocation_times(store, before);
     txn.with_rollback_on_rejection(|txn| {
         release_block_after_move(txn, id)?;
-        claim_create_or_recover(txn, &spec)?;
+        claim_with_expiry_sweep(txn, &spec, |txn| claim_decide_and_execute(txn, &spec))?;
         let store = txn.store();
         let id = claim_find(store, tenant, &spec.name);
         let id = id.expect("the claim was just created");

@@ -9,9 +9,7 @@ use crate::state::claims::idempotency::first_differing_claim_field;
 use crate::state::claims::lifecycle::{
     check_range_claim_lifecycle, claim_lifecycle_check, range_claim_field_rejection,
 };
-use crate::state::claims::recover::{
-    claim_create_or_recover, is_unrecovered_backup_claim, missing_cidr_rejection,
-};
+use crate::state::claims::recover::{is_unrecovered_backup_claim, missing_cidr_rejection};
 use crate::state::claims::release::allocation_free_commit;
 use crate::state::class_rules::claims::{
     class_candidate_pools, resolve_claim_class, resolve_class_prefix_length,
@@ -34,10 +32,14 @@ use crate::types::{
 use super::chain::{CarvedPoolRequest, find_or_carve_pool_chain};
 use super::range::range_claim_create;
 
+/// Creates a claim of a class once the class's pools exist.
+pub(crate) type CreateClaim = fn(&mut Txn<'_>, &ClaimSpec) -> Result<Outcome, Rejection>;
+
 pub(crate) fn claim_create_from_class(
     txn: &mut Txn<'_>,
     spec: &ClaimSpec,
     choice: &ClassChoice,
+    create: CreateClaim,
 ) -> Result<Outcome, Rejection> {
     validate_class_choice(spec, choice)?;
     let store = txn.store();
@@ -49,7 +51,7 @@ pub(crate) fn claim_create_from_class(
             && first_differing_claim_field(store, id, spec).is_some()
     };
     if existing.is_some_and(|id| !is_replaced(id)) {
-        return claim_create_or_recover(txn, spec);
+        return create(txn, spec);
     }
     txn.with_rollback_on_rejection(|txn| {
         if let Some(id) = existing {
@@ -82,7 +84,7 @@ pub(crate) fn claim_create_from_class(
         if let (Some(parent), None) = (parent, &choice.pool) {
             find_or_carve_pool_chain(txn, &parent, request)?;
         }
-        claim_create_or_recover(txn, &resolved)
+        create(txn, &resolved)
     })
 }
 

@@ -10,7 +10,7 @@ use crate::types::{ClassView, LabelSelector, Name, Page, Rejection, len_to_u64};
 
 /// Returns a page of the tenant's classes whose labels match, in order of name. Omits those that were created after
 /// `revision`.
-/// Implements [`State::classes`](crate::State::classes).
+/// Implements [`Lists::classes`](crate::state::Lists::classes).
 pub(crate) fn classes_list(
     store: &Store,
     tenant: &Name,

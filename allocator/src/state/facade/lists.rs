@@ -3,33 +3,14 @@
 use crate::rules::VersionedRule;
 use crate::state::classes::reads::classes_list;
 use crate::state::history::changes::changes_list;
-use crate::state::history::effects::pools_by_last_change;
-use crate::state::history::list::history_list;
-use crate::state::history::search_order::{search_has_moves, seen_at};
-use crate::state::reads::list::{claims_list, pools_list};
-use crate::state::reads::list_allocations::allocations_list;
-use crate::state::reads::list_by_claim::{ListKey, allocations_by_claim};
-use crate::state::reads::list_everywhere::{
-    allocations_everywhere, claims_everywhere, pools_everywhere,
-};
-use crate::state::reads::listing::ListStep;
-use crate::state::reads::outline::{ClaimOutline, PoolOutline};
+use crate::state::history::search_order::seen_at;
+use crate::state::reads::listing::{ListStep, Lists};
 use crate::state::reads::search::{SearchCursor, Seen};
+use crate::state::store::State;
 use crate::types::{
-    AllocationFilter, AllocationKey, AllocationView, ChangeFilter, ChangeView, ClaimBlock,
-    ClaimFilter, ClaimView, ClassView, Cursor, EventId, HistoryFilter, HistoryKey, HoldingView,
-    LabelSelector, Listing, Name, Page, PageError, PoolFilter, PoolView, Rejection, TenantKey,
+    ChangeFilter, ChangeView, ClassView, Cursor, EventId, LabelSelector, Listing, Name, Page,
+    PageError, Rejection,
 };
-
-use super::State;
-
-/// The lists of a state, for one step of a listing. Each method continues the listing of the [`State`] method with the
-/// same name, and fails as that method does. Call one of them, once.
-#[derive(Debug)]
-pub struct Lists<'s> {
-    state: &'s State,
-    step: ListStep<'s>,
-}
 
 impl State {
     /// Reads the page of a listing that follows the cursor `after`, or its first page. `read` selects the list, as in
@@ -101,12 +82,10 @@ impl<'s> Lists<'s> {
         self.step.skipped_count()
     }
 
-    /// Whether an object in a search of one tenant, or of all, may have changed its place since the first page.
-    pub fn search_has_moves(&self, tenant: Option<&Name>) -> bool {
-        search_has_moves(&self.step, tenant)
-    }
-
-    /// See [`State::classes`].
+    /// The classes of a tenant whose labels match, by name.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
     pub fn classes(
         &self,
         tenant: &Name,
@@ -118,105 +97,7 @@ impl<'s> Lists<'s> {
         classes_list(self.step.store, tenant, labels, revision, after, limit)
     }
 
-    /// See [`State::pools`].
-    pub fn pools(
-        &self,
-        tenant: &Name,
-        filter: &PoolFilter,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Result<Page<PoolView, Name>, Rejection> {
-        pools_list(&self.step, tenant, filter, after, limit)
-    }
-
-    /// Lists a tenant's pools that `is_wanted` accepts, by name.
-    pub fn pools_by_last_change(
-        &self,
-        tenant: &Name,
-        is_wanted: &dyn Fn(PoolOutline<'_>) -> bool,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Result<Page<PoolView, Name>, Rejection> {
-        pools_by_last_change(&self.step, tenant, is_wanted, after, limit)
-    }
-
-    /// See [`State::claims`].
-    pub fn claims(
-        &self,
-        tenant: &Name,
-        filter: &ClaimFilter,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Result<Page<ClaimView, Name>, Rejection> {
-        claims_list(&self.step, tenant, filter, after, limit)
-    }
-
-    /// See [`State::allocations`].
-    pub fn allocations(
-        &self,
-        tenant: &Name,
-        filter: &AllocationFilter,
-        after: Option<&AllocationKey>,
-        limit: usize,
-    ) -> Result<Page<AllocationView, AllocationKey>, Rejection> {
-        allocations_list(&self.step, tenant, filter, after, limit)
-    }
-
-    /// Lists the blocks of the claims that `is_wanted` accepts, by name. A name's active block comes first, and
-    /// then its released blocks, the latest first. With `replanned_at`, lists only the blocks that a change of the plan
-    /// at that revision may have put into another pool, and that have had no event since.
-    pub fn allocations_by_claim(
-        &self,
-        tenant: &Name,
-        is_wanted: &dyn Fn(ClaimOutline<'_>) -> bool,
-        replanned_at: Option<u64>,
-        after: Option<&ListKey>,
-        limit: usize,
-    ) -> Result<Page<ClaimBlock, ListKey>, Rejection> {
-        allocations_by_claim(&self.step, tenant, is_wanted, replanned_at, after, limit)
-    }
-
-    /// See [`State::pools_everywhere`].
-    pub fn pools_everywhere(
-        &self,
-        filter: &PoolFilter,
-        after: Option<&TenantKey<Name>>,
-        limit: usize,
-    ) -> Page<PoolView, TenantKey<Name>> {
-        pools_everywhere(&self.step, filter, after, limit)
-    }
-
-    /// See [`State::claims_everywhere`].
-    pub fn claims_everywhere(
-        &self,
-        filter: &ClaimFilter,
-        after: Option<&TenantKey<Name>>,
-        limit: usize,
-    ) -> Page<ClaimView, TenantKey<Name>> {
-        claims_everywhere(&self.step, filter, after, limit)
-    }
-
-    /// See [`State::allocations_everywhere`].
-    pub fn allocations_everywhere(
-        &self,
-        filter: &AllocationFilter,
-        after: Option<&TenantKey<AllocationKey>>,
-        limit: usize,
-    ) -> Page<AllocationView, TenantKey<AllocationKey>> {
-        allocations_everywhere(&self.step, filter, after, limit)
-    }
-
-    /// See [`State::history`].
-    pub fn history(
-        &self,
-        filter: &HistoryFilter,
-        after: Option<&HistoryKey>,
-        limit: usize,
-    ) -> Page<HoldingView, HistoryKey> {
-        history_list(&self.step, filter, after, limit)
-    }
-
-    /// See [`State::changes`].
+    /// Lists the changes after an event, or from the oldest. Examines at most 2,000 events.
     pub fn changes(
         &self,
         filter: &ChangeFilter,

@@ -1,10 +1,11 @@
-//! [`State`], the public API of the state machine. Each method passes its store to a function of a lower layer.
+//! The methods of [`State`] that only expose the store, or a function that commands use too. Every other query is a method
+//! in the module that implements it.
 //!
-//! This file applies entries, and saves, loads and verifies the state. The other files have the queries.
+//! This file applies entries, and saves, loads and verifies the state.
 
 mod access;
 mod history;
-pub(super) mod lists;
+mod lists;
 mod reads;
 mod recovery;
 mod status;
@@ -12,18 +13,12 @@ mod status;
 use alloc::vec::Vec;
 
 use crate::snapshot::{HashedPages, LoadError, LoadJob, Page, PageKey, Snapshot};
-use crate::types::{Answer, Entry, Envelope, Position, Rejection, Stamp};
+use crate::types::{Answer, Entry, Envelope, Position, Stamp};
 
-use super::commands::{command_apply, dry_run, entry_begin, entry_end};
-use super::store::Store;
+use super::commands::{command_apply, entry_begin, entry_end};
+use super::store::{State, Store};
 use super::verify::statuses::verify_pool_statuses;
 use super::verify::{VerifyFailure, verify_snapshot, verify_store};
-
-/// The replicated state of the allocator.
-#[derive(Debug)]
-pub struct State {
-    store: Store,
-}
 
 impl Default for State {
     fn default() -> Self {
@@ -64,11 +59,6 @@ impl State {
     /// Ends the entry. Drops some events that exceed the retention limits, so that they expire even without new events.
     pub fn entry_end(&mut self) {
         entry_end(&mut self.store);
-    }
-
-    /// The exact result that the command would have now. Changes nothing.
-    pub fn dry_run(&mut self, envelope: &Envelope) -> Answer {
-        dry_run(&mut self.store, envelope)
     }
 
     /// Hash of the state: equal on all nodes that have applied the same entries.
@@ -129,17 +119,5 @@ impl State {
     /// The first invariant that does not hold.
     pub fn verify_snapshot(snapshot: &Snapshot) -> Result<(), VerifyFailure> {
         verify_snapshot(snapshot)
-    }
-}
-
-#[cfg(test)]
-impl State {
-    pub(super) fn store(&self) -> &Store {
-        &self.store
-    }
-
-    pub(super) fn begin_txn(&mut self) -> super::store::txn::Txn<'_> {
-        use super::store::txn::{RequestActor, Txn};
-        Txn::begin(&mut self.store, RequestActor::NOBODY, None)
     }
 }

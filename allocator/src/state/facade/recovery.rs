@@ -1,42 +1,16 @@
 //! The restore of a backup, and the queries of the recovery that follows it.
 
-use alloc::vec::Vec;
-
 use crate::rules;
-use crate::state::host_reports::{awaited_hosts, host_conflict_count, host_reports_list};
 use crate::state::recovery::{
     awaits_first_token, has_roll_call, is_recovering, recovery_status, restore_that_lost,
 };
 use crate::state::restore::{
-    RestoreOptions, Restored, restorable_completeness, restore_replayed, restore_to_version,
+    RestoreOptions, Restored, restorable_completeness, restore_to_version,
 };
-use crate::types::{
-    Completeness, HostReport, Name, PresentedCredential, RecoveryView, Restore, RestoredTail,
-};
-
-use super::State;
+use crate::state::store::State;
+use crate::types::{Completeness, Name, RecoveryView, Restore, RestoredTail};
 
 impl State {
-    /// The reports of a tenant's hosts since the last restore, by host name. The list is empty if the tenant does not
-    /// exist, as when the backup lacks it. A caller with the role `node` sees only its own report.
-    pub fn host_reports(
-        &self,
-        tenant: &Name,
-        caller: Option<&PresentedCredential>,
-    ) -> Vec<(Name, HostReport)> {
-        host_reports_list(&self.store, tenant, caller)
-    }
-
-    /// The hosts that have yet to answer the tenant's roll call, as far as the caller may see them.
-    pub fn awaited_hosts(&self, tenant: &Name, caller: Option<&PresentedCredential>) -> Vec<Name> {
-        awaited_hosts(&self.store, tenant, caller)
-    }
-
-    /// How many addresses of running pods the hosts of all tenants could not recover.
-    pub fn host_conflict_count(&self) -> u64 {
-        host_conflict_count(&self.store)
-    }
-
     /// The recovery state. Walks through all pools while a recovery is active.
     pub fn recovery(&self) -> RecoveryView {
         recovery_status(&self.store)
@@ -86,15 +60,6 @@ impl State {
     /// Like [`State::restore`], but behaves as the release whose newest state version is `version`.
     pub fn restore_to_version(&mut self, options: RestoreOptions, version: u32) -> Restored {
         restore_to_version(&mut self.store, options, version)
-    }
-
-    /// Like [`State::restore`], for the state of a continuous backup.
-    pub fn restore_replayed(
-        &mut self,
-        options: RestoreOptions,
-        completeness: Completeness,
-    ) -> Restored {
-        restore_replayed(&mut self.store, options, completeness)
     }
 
     /// How complete a restore of this state would be, given the completeness of its backup, which is `None` for an

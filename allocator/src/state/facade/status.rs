@@ -2,10 +2,8 @@
 
 use crate::clock::{Clock, Correction};
 use crate::state::settings::current_settings;
-use crate::state::wall_time::uncertain_correction;
+use crate::state::store::State;
 use crate::types::{Activated, MemoryBudget, MemoryUse, Settings};
-
-use super::State;
 
 impl State {
     /// The current revision. It starts at 0, and increases with each command that changes something.
@@ -71,11 +69,5 @@ impl State {
     /// The latest corrections of wall time, oldest first.
     pub fn time_corrections(&self) -> &[Correction] {
         &self.store.meta().corrections
-    }
-
-    /// The correction of wall time that has left the dates of the events around `at_ms` uncertain; `None` if no
-    /// correction has.
-    pub fn uncertain_correction(&self, at_ms: u64) -> Option<&Correction> {
-        uncertain_correction(&self.store, at_ms)
     }
 }

@@ -16,6 +16,7 @@ use crate::state::find::{
 use crate::state::past_claims::events_of_revision;
 use crate::state::past_pools::{PoolAt, pool_at, pool_named_at, values_known_from};
 use crate::state::reads::page::ListPageBuilder;
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
 use crate::state::views::claims::claim_not_found_rejection;
@@ -32,141 +33,150 @@ use super::past_allocations::{AllocationRecord, allocation_at, event_record, pas
 
 pub(crate) type ChangeLog = Result<Page<ObjectChange, ChangeLogKey>, Rejection>;
 
-/// Lists the changes of the claims that have had a name, newest first.
-/// Implements [`State::claim_changes`](crate::State::claim_changes).
-pub(crate) fn claim_changes(
-    store: &Store,
-    tenant: &Name,
-    name: &Name,
-    after: Option<&ChangeLogKey>,
-    limit: usize,
-) -> ChangeLog {
-    let tenant = tenant_find_or_reject(store, tenant)?;
-    if after.is_none() && records_of_claim(store, tenant, name).next().is_none() {
-        return Err(claim_not_found_rejection(store, tenant, name));
-    }
-    let asked = name;
-    let (mut name, mut range) = change_log_range(store, tenant, name, after);
-    let mut builder = ListPageBuilder::new(limit);
-    'names: loop {
-        let records: Vec<_> = records_of_claim(store, tenant, &name).collect();
-        let generations: BTreeSet<u64> = records.iter().map(|record| record.generation()).collect();
-        let (mut revisions, mut replanned) = (BTreeSet::new(), Vec::new());
-        for record in records.iter().copied() {
-            add_revisions_of_claim(store, record, &range, limit, &mut revisions);
-            let plans = plan_revisions_of_claim(store, record, &range);
-            replanned.extend(
-                plans
-                    .take(limit.saturating_add(1))
-                    .map(|revision| (revision, record)),
-            );
+impl State {
+    /// Lists the changes of the claims that have had this name, newest first, starting after the key `after`.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::ClaimNotFound`].
+    pub fn claim_changes(
+        &self,
+        tenant: &Name,
+        name: &Name,
+        after: Option<&ChangeLogKey>,
+        limit: usize,
+    ) -> ChangeLog {
+        let store = &self.store;
+        let tenant = tenant_find_or_reject(store, tenant)?;
+        if after.is_none() && records_of_claim(store, tenant, name).next().is_none() {
+            return Err(claim_not_found_rejection(store, tenant, name));
         }
-        revisions.extend(replanned.iter().map(|(revision, _)| revision));
-        for (examined, revision) in revisions.into_iter().rev().enumerate() {
-            if builder.is_full() || examined >= limit {
+        let asked = name;
+        let (mut name, mut range) = change_log_range(store, tenant, name, after);
+        let mut builder = ListPageBuilder::new(limit);
+        'names: loop {
+            let records: Vec<_> = records_of_claim(store, tenant, &name).collect();
+            let generations: BTreeSet<u64> =
+                records.iter().map(|record| record.generation()).collect();
+            let (mut revisions, mut replanned) = (BTreeSet::new(), Vec::new());
+            for record in records.iter().copied() {
+                add_revisions_of_claim(store, record, &range, limit, &mut revisions);
+                let plans = plan_revisions_of_claim(store, record, &range);
+                replanned.extend(
+                    plans
+                        .take(limit.saturating_add(1))
+                        .map(|revision| (revision, record)),
+                );
+            }
+            revisions.extend(replanned.iter().map(|(revision, _)| revision));
+            for (examined, revision) in revisions.into_iter().rev().enumerate() {
+                if builder.is_full() || examined >= limit {
+                    return Ok(builder.into_page(true));
+                }
+                builder.add_examined_row(
+                    ChangeLogKey {
+                        revision,
+                        name: name.clone(),
+                    },
+                    None,
+                );
+                let events = events_of_revision(store, revision)
+                    .filter(|event| generations.contains(&event.generation));
+                let transfers = replanned
+                    .iter()
+                    .filter(|(replanned_at, _)| *replanned_at == revision);
+                let transfers =
+                    transfers.filter_map(|(_, record)| change_of_pool(store, *record, revision));
+                let changes = events.rev().filter_map(|event| claim_change(store, event));
+                for change in changes.chain(transfers) {
+                    let is_first = name != *asked && begins_another_host(&change, &records);
+                    let former = match &change.before {
+                        WatchedObject::Claim(before) => before.spec.name.clone(),
+                        _ => name.clone(),
+                    };
+                    builder.add_examined_row(
+                        ChangeLogKey {
+                            revision,
+                            name: former.clone(),
+                        },
+                        Some(change),
+                    );
+                    if is_first {
+                        return Ok(builder.into_page(false));
+                    }
+                    if former != name {
+                        (name, range.end) = (former, revision);
+                        continue 'names;
+                    }
+                }
+            }
+            return Ok(builder.into_page(false));
+        }
+    }
+
+    /// Lists the changes of the pools that have had this name, newest first, starting after the key `after`.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn pool_changes(
+        &self,
+        tenant: &Name,
+        name: &Name,
+        after: Option<&ChangeLogKey>,
+        limit: usize,
+    ) -> ChangeLog {
+        let store = &self.store;
+        let (mut name, mut range) =
+            change_log_range(store, tenant_find_or_reject(store, tenant)?, name, after);
+        if after.is_none()
+            && pool_events(store, tenant, &name, range.clone())
+                .next()
+                .is_none()
+        {
+            pools_by_name_or_alias(store, tenant, &name)?;
+        }
+        let mut builder = ListPageBuilder::new(limit);
+        while let Some(last) = pool_events(store, tenant, &name, range.clone()).next_back() {
+            if builder.is_full() {
                 return Ok(builder.into_page(true));
             }
+            let (revision, earlier) = (last.revision, known_revision_before(store, last));
+            let [before, after] = earlier.map_or([None, None], |previous| {
+                pool_before_and_after(store, tenant, &name, previous)
+            });
+            name = before.map_or(name, |(_, pool)| pool.spec.name.clone());
+            // A change of the plan may give the pool several events in one revision. The first event names the change.
+            let event = pool_events(store, tenant, &name, revision..range.end)
+                .next()
+                .unwrap_or(last);
+            let object = |pool: Option<PoolAt<'_>>| {
+                pool.map_or(WatchedObject::Gone, |(_, pool)| {
+                    WatchedObject::Pool(Box::new(pool_view_without_usage(store, pool)))
+                })
+            };
+            let is_same = before.zip(after).is_some_and(|((_, old), (_, new))| {
+                (&old.spec, &old.space) == (&new.spec, &new.space)
+            });
+            let change = (!is_same).then(|| ObjectChange {
+                change: pool_change_view(
+                    store,
+                    event,
+                    before.map(|pool| pool.1.cidrs()) != after.map(|pool| pool.1.cidrs()),
+                ),
+                before: object(before),
+                after: object(after),
+                values_unknown: earlier.is_none(),
+            });
             builder.add_examined_row(
                 ChangeLogKey {
                     revision,
                     name: name.clone(),
                 },
-                None,
+                change,
             );
-            let events = events_of_revision(store, revision)
-                .filter(|event| generations.contains(&event.generation));
-            let transfers = replanned
-                .iter()
-                .filter(|(replanned_at, _)| *replanned_at == revision);
-            let transfers =
-                transfers.filter_map(|(_, record)| change_of_pool(store, *record, revision));
-            let changes = events.rev().filter_map(|event| claim_change(store, event));
-            for change in changes.chain(transfers) {
-                let is_first = name != *asked && begins_another_host(&change, &records);
-                let former = match &change.before {
-                    WatchedObject::Claim(before) => before.spec.name.clone(),
-                    _ => name.clone(),
-                };
-                builder.add_examined_row(
-                    ChangeLogKey {
-                        revision,
-                        name: former.clone(),
-                    },
-                    Some(change),
-                );
-                if is_first {
-                    return Ok(builder.into_page(false));
-                }
-                if former != name {
-                    (name, range.end) = (former, revision);
-                    continue 'names;
-                }
-            }
+            range.end = revision;
         }
-        return Ok(builder.into_page(false));
+        Ok(builder.into_page(false))
     }
-}
-
-/// Lists the changes of the pools that have had a name, newest first.
-/// Implements [`State::pool_changes`](crate::State::pool_changes).
-pub(crate) fn pool_changes(
-    store: &Store,
-    tenant: &Name,
-    name: &Name,
-    after: Option<&ChangeLogKey>,
-    limit: usize,
-) -> ChangeLog {
-    let (mut name, mut range) =
-        change_log_range(store, tenant_find_or_reject(store, tenant)?, name, after);
-    if after.is_none()
-        && pool_events(store, tenant, &name, range.clone())
-            .next()
-            .is_none()
-    {
-        pools_by_name_or_alias(store, tenant, &name)?;
-    }
-    let mut builder = ListPageBuilder::new(limit);
-    while let Some(last) = pool_events(store, tenant, &name, range.clone()).next_back() {
-        if builder.is_full() {
-            return Ok(builder.into_page(true));
-        }
-        let (revision, earlier) = (last.revision, known_revision_before(store, last));
-        let [before, after] = earlier.map_or([None, None], |previous| {
-            pool_before_and_after(store, tenant, &name, previous)
-        });
-        name = before.map_or(name, |(_, pool)| pool.spec.name.clone());
-        // A change of the plan may give the pool several events in one revision. The first event names the change.
-        let event = pool_events(store, tenant, &name, revision..range.end)
-            .next()
-            .unwrap_or(last);
-        let object = |pool: Option<PoolAt<'_>>| {
-            pool.map_or(WatchedObject::Gone, |(_, pool)| {
-                WatchedObject::Pool(Box::new(pool_view_without_usage(store, pool)))
-            })
-        };
-        let is_same = before
-            .zip(after)
-            .is_some_and(|((_, old), (_, new))| (&old.spec, &old.space) == (&new.spec, &new.space));
-        let change = (!is_same).then(|| ObjectChange {
-            change: pool_change_view(
-                store,
-                event,
-                before.map(|pool| pool.1.cidrs()) != after.map(|pool| pool.1.cidrs()),
-            ),
-            before: object(before),
-            after: object(after),
-            values_unknown: earlier.is_none(),
-        });
-        builder.add_examined_row(
-            ChangeLogKey {
-                revision,
-                name: name.clone(),
-            },
-            change,
-        );
-        range.end = revision;
-    }
-    Ok(builder.into_page(false))
 }
 
 /// Builds the audit entry for a pool's event. If the pool's CIDRs changed in a revision that begins with a split or

@@ -6,6 +6,7 @@ use crate::record::Event;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::state::past_claims::events_of_revision;
 use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::views::requester_of_event;
 use crate::types::{ChangeFilter, ChangeView, EventId, EventKind, Name, Page, Succession};
@@ -14,7 +15,7 @@ use super::events::{EventAllocation, event_allocation_record};
 use super::past_allocations::{event_record, succession_of_record};
 
 /// Lists the audit entries that match a filter, oldest first, up to `revision`.
-/// Implements [`State::changes`](crate::State::changes).
+/// Implements [`Lists::changes`](crate::state::Lists::changes).
 pub(crate) fn changes_list(
     store: &Store,
     filter: &ChangeFilter,
@@ -51,16 +52,18 @@ pub(crate) fn changes_list(
     builder.into_page(more)
 }
 
-/// Returns the newest `count` audit entries, oldest first.
-/// Implements [`State::last_changes`](crate::State::last_changes).
-pub(crate) fn last_changes(store: &Store, count: u64) -> Vec<ChangeView> {
-    let ring = &store.tables().events;
-    let end = ring.next_sequence_number();
-    let numbers = end.saturating_sub(count).max(ring.first_sequence_number())..end;
-    let events = numbers.filter_map(|number| ring.get(number));
-    events
-        .map(|event| audit_change_view(store, event))
-        .collect()
+impl State {
+    /// The newest `count` changes, oldest first.
+    pub fn last_changes(&self, count: u64) -> Vec<ChangeView> {
+        let store = &self.store;
+        let ring = &store.tables().events;
+        let end = ring.next_sequence_number();
+        let numbers = end.saturating_sub(count).max(ring.first_sequence_number())..end;
+        let events = numbers.filter_map(|number| ring.get(number));
+        events
+            .map(|event| audit_change_view(store, event))
+            .collect()
+    }
 }
 
 pub(super) fn audit_change_view(store: &Store, event: &Event) -> ChangeView {

@@ -7,10 +7,11 @@ use crate::state::find::{
     claim_find, last_pool_change, pool_find_or_reject, tenant_find_or_reject,
 };
 use crate::state::reads::list_by_claim::released_blocks_after;
-use crate::state::reads::listing::ListStep;
+use crate::state::reads::listing::Lists;
 use crate::state::reads::outline::PoolOutline;
 use crate::state::reads::page::ListPageBuilder;
 use crate::state::reads::pool_order::PoolOrder;
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::views::claims::{claim_view, ended_allocation_claim_view};
 use crate::state::views::interned_name;
@@ -55,54 +56,57 @@ struct AllocationSpan<'s> {
     end: u64,
 }
 
-/// Returns the events after a position, oldest first.
-/// Implements [`State::events_after`](crate::State::events_after).
-pub(crate) fn events_after(
-    store: &Store,
-    after: EventId,
-) -> Result<impl Iterator<Item = EventRef<'_>>, Compacted> {
-    events_reach(store, after)?;
-    let ring = &store.tables().events;
-    let numbers = ring.partition_point(|event| event.id() <= after)..ring.next_sequence_number();
-    let events = numbers.filter_map(|number| ring.get(number));
-    Ok(events.map(|event| EventRef { store, event }))
-}
-
-/// Whether a pool or its allocations last changed at `revision`.
-/// Implements [`State::pool_last_changed_at`](crate::State::pool_last_changed_at).
-pub(crate) fn pool_last_changed_at(
-    store: &Store,
-    tenant: &Name,
-    pool: &Name,
-    revision: u64,
-) -> bool {
-    let id = pool_find_or_reject(store, tenant, pool);
-    id.is_ok_and(|id| last_pool_change(store, id) == revision)
-}
-
-/// Lists a tenant's pools that `is_wanted` accepts, by name.
-/// Implements [`Lists::pools_by_last_change`](crate::state::Lists::pools_by_last_change).
-pub(crate) fn pools_by_last_change(
-    step: &ListStep<'_>,
-    tenant: &Name,
-    is_wanted: &dyn Fn(PoolOutline<'_>) -> bool,
-    after: Option<&Name>,
-    limit: usize,
-) -> Result<Page<PoolView, Name>, Rejection> {
-    let mut builder = ListPageBuilder::new(limit);
-    let (store, tenant) = (step.store, tenant_find_or_reject(step.store, tenant)?);
-    let order = PoolOrder::new(step, tenant, after);
-    for (name, pool) in order.pools_after(tenant, None, after) {
-        if builder.is_full() {
-            return Ok(builder.into_page(true));
-        }
-        let wanted = order.current_id(pool).filter(|&id| {
-            let pool = store.pool(id);
-            is_wanted(PoolOutline { store, id, pool })
-        });
-        builder.add_examined_row(name.clone(), wanted.map(|id| pool_view(store, id)));
+impl State {
+    /// The events after a position.
+    ///
+    /// # Errors
+    /// [`Compacted`] if an event after that position was dropped.
+    pub fn events_after(
+        &self,
+        after: EventId,
+    ) -> Result<impl Iterator<Item = EventRef<'_>>, Compacted> {
+        let store = &self.store;
+        events_reach(store, after)?;
+        let ring = &store.tables().events;
+        let numbers =
+            ring.partition_point(|event| event.id() <= after)..ring.next_sequence_number();
+        let events = numbers.filter_map(|number| ring.get(number));
+        Ok(events.map(|event| EventRef { store, event }))
     }
-    Ok(builder.into_page(false))
+
+    /// Whether the last change to a pool or its allocations was at `revision`.
+    pub fn pool_last_changed_at(&self, tenant: &Name, pool: &Name, revision: u64) -> bool {
+        let store = &self.store;
+        let id = pool_find_or_reject(store, tenant, pool);
+        id.is_ok_and(|id| last_pool_change(store, id) == revision)
+    }
+}
+
+impl Lists<'_> {
+    /// Lists a tenant's pools that `is_wanted` accepts, by name.
+    pub fn pools_by_last_change(
+        &self,
+        tenant: &Name,
+        is_wanted: &dyn Fn(PoolOutline<'_>) -> bool,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Page<PoolView, Name>, Rejection> {
+        let step = &self.step;
+        let mut builder = ListPageBuilder::new(limit);
+        let (store, tenant) = (step.store, tenant_find_or_reject(step.store, tenant)?);
+        let order = PoolOrder::new(step, tenant, after);
+        for (name, pool) in order.pools_after(tenant, None, after) {
+            if builder.is_full() {
+                return Ok(builder.into_page(true));
+            }
+            let wanted = order.current_id(pool).filter(|&id| {
+                let pool = store.pool(id);
+                is_wanted(PoolOutline { store, id, pool })
+            });
+            builder.add_examined_row(name.clone(), wanted.map(|id| pool_view(store, id)));
+        }
+        Ok(builder.into_page(false))
+    }
 }
 
 impl<'s> EventRef<'s> {

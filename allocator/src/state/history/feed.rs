@@ -7,6 +7,7 @@ use crate::state::find::pool_find_or_reject;
 use crate::state::past_pools::{pool_named_at, values_known_from};
 use crate::state::reads::page::ListPageBuilder;
 use crate::state::space_moves::space_moves_in_revisions;
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::views::interned_name;
 use crate::state::views::pools::pool_view_without_usage;
@@ -18,19 +19,21 @@ use super::allocations::holding_view;
 use super::changes::audit_change_view;
 use super::past_allocations::{allocation_at, event_record};
 
-/// Lists the retained events of all tenants after a position.
-/// Implements [`State::feed`](crate::State::feed).
-pub(crate) fn feed_page(store: &Store, after: EventId, limit: usize) -> Page<FeedEvent, EventId> {
-    let ring = &store.tables().events;
-    let mut numbers =
-        ring.partition_point(|event| event.id() <= after)..ring.next_sequence_number();
-    let mut builder = ListPageBuilder::new(limit);
-    while !builder.is_full()
-        && let Some(event) = numbers.next().and_then(|number| ring.get(number))
-    {
-        builder.add_examined_row(event.id(), Some(to_feed_event(store, event)));
+impl State {
+    /// Returns up to `limit` retained events after the position `after`, for the event feed.
+    pub fn feed(&self, after: EventId, limit: usize) -> Page<FeedEvent, EventId> {
+        let store = &self.store;
+        let ring = &store.tables().events;
+        let mut numbers =
+            ring.partition_point(|event| event.id() <= after)..ring.next_sequence_number();
+        let mut builder = ListPageBuilder::new(limit);
+        while !builder.is_full()
+            && let Some(event) = numbers.next().and_then(|number| ring.get(number))
+        {
+            builder.add_examined_row(event.id(), Some(to_feed_event(store, event)));
+        }
+        builder.into_page(!numbers.is_empty())
     }
-    builder.into_page(!numbers.is_empty())
 }
 
 /// Returns the revision before the event's revision; `None` if the history does not know the values of that time.

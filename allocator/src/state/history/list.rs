@@ -16,8 +16,10 @@ use crate::state::find::{
 use crate::state::past_pools::{PoolAt, former_pool_of_block, parent_at, pool_named_at};
 use crate::state::reads::list::tenants_after;
 use crate::state::reads::listing::ListStep;
+use crate::state::reads::listing::Lists;
 use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
 use crate::state::reads::pool_order::PoolOrder;
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::views::interned_name;
 use crate::types::{HistoryFilter, HistoryKey, HoldingView, Name, Page, Prefix};
@@ -28,42 +30,49 @@ use super::past_allocations::AllocationRecord;
 
 type HistoryPageBuilder = ListPageBuilder<HoldingView, HistoryKey>;
 
-/// Lists the ended allocations that match a filter, and then the current allocations.
-/// Implements [`State::history`](crate::State::history).
-pub(crate) fn history_list(
-    step: &ListStep<'_>,
-    filter: &HistoryFilter,
-    after: Option<&HistoryKey>,
-    limit: usize,
-) -> Page<HoldingView, HistoryKey> {
-    let mut builder = ListPageBuilder::new(limit);
-    let (first, held) = match after {
-        None => (0, None),
-        Some(HistoryKey::Ended(number)) => (number.saturating_add(1), None),
-        Some(HistoryKey::Held { .. }) => (step.listing().next_ended, after),
-    };
-    let flow = list_ended_history(step, filter, first, held, &mut builder);
-    step.set_next_ended(match (flow, builder.last_key_mut()) {
-        (ControlFlow::Break(()), Some(HistoryKey::Ended(number))) => number.saturating_add(1),
-        _ => step.store.tables().ended.next_sequence_number(),
-    });
-    if held.is_some() {
-        *builder.last_key_mut() = held.cloned();
+impl Lists<'_> {
+    /// Lists the allocations of claims and child pools: ended ones in the order in which their blocks were freed, then
+    /// those that are active or in a grace period. Examines at most 2,000 rows.
+    pub fn history(
+        &self,
+        filter: &HistoryFilter,
+        after: Option<&HistoryKey>,
+        limit: usize,
+    ) -> Page<HoldingView, HistoryKey> {
+        let step = &self.step;
+        let mut builder = ListPageBuilder::new(limit);
+        let (first, held) = match after {
+            None => (0, None),
+            Some(HistoryKey::Ended(number)) => (number.saturating_add(1), None),
+            Some(HistoryKey::Held { .. }) => (step.listing().next_ended, after),
+        };
+        let flow = list_ended_history(step, filter, first, held, &mut builder);
+        step.set_next_ended(match (flow, builder.last_key_mut()) {
+            (ControlFlow::Break(()), Some(HistoryKey::Ended(number))) => number.saturating_add(1),
+            _ => step.store.tables().ended.next_sequence_number(),
+        });
+        if held.is_some() {
+            *builder.last_key_mut() = held.cloned();
+        }
+        // The position among the current allocations advances only when every ended allocation has been examined. So that
+        // position still tells, when an allocation ends, whether it was listed while it was current.
+        let is_full =
+            flow.is_break() || list_live_history(step, filter, held, &mut builder).is_break();
+        builder.into_page(is_full)
     }
-    // The position among the current allocations advances only when every ended allocation has been examined. So that
-    // position still tells, when an allocation ends, whether it was listed while it was current.
-    let is_full = flow.is_break() || list_live_history(step, filter, held, &mut builder).is_break();
-    builder.into_page(is_full)
 }
 
-/// Returns the key after which the history lists the blocks freed at `revision` or later; `None` means from the start.
-/// Implements [`State::history_before`](crate::State::history_before).
-pub(crate) fn history_before(store: &Store, revision: u64) -> Option<HistoryKey> {
-    let first = store
-        .tables()
-        .ended
-        .partition_point(|ended| ended.gone < revision);
-    first.checked_sub(1).map(HistoryKey::Ended)
+impl State {
+    /// The key from which [`Lists::history`](crate::state::Lists::history) skips all allocations that were removed before a revision. `None` means
+    /// that the list starts at the beginning.
+    pub fn history_before(&self, revision: u64) -> Option<HistoryKey> {
+        let first = self
+            .store
+            .tables()
+            .ended
+            .partition_point(|ended| ended.gone < revision);
+        first.checked_sub(1).map(HistoryKey::Ended)
+    }
 }
 
 /// Adds the ended allocations from the sequence number `first` on. With `held`, the position among the current

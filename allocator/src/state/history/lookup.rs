@@ -15,6 +15,7 @@ use crate::state::recovery::{is_confirmed_since_restore, lost_history_error};
 use crate::state::space_moves::{
     space_before_moves, space_moves_in_revisions, spaces_block_moved_through,
 };
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
 use crate::state::views::{allocation_start_requester, interned_name};
@@ -47,97 +48,101 @@ struct PastChain<'s> {
     ends_in_child: bool,
 }
 
-/// Finds the pools, the allocation and the claim that contained a block at a past time or revision.
-/// Implements [`State::lookup_at`](crate::State::lookup_at).
-pub(crate) fn lookup_at(
-    store: &Store,
-    tenant: &Name,
-    space: &Name,
-    query: Prefix,
-    moment: Moment,
-) -> Result<PastView, PastError> {
-    if !tenant_is_known(store, tenant) {
-        let tenant = tenant.clone();
-        let refused = Rejection::TenantNotFound { tenant };
-        return Err(PastError::Refused(Box::new(refused)));
-    }
-    let revision = resolve_history_point(store, moment)?;
-    let asked = PastQuery {
-        tenant,
-        space,
-        block: query,
-        revision,
-    };
-    let chain = if revision < values_known_from(store) {
-        chain_from_allocations(store, asked)
-    } else {
-        chain_from_pools(store, asked)
-    };
-    let innermost = chain
-        .allocations
-        .last()
-        .filter(|past| !chain.ends_in_child || past.then.block == query);
-    if let Moment::Time(_) = moment
-        && let Some(restore) = restore_making_holder_unknown(store, asked, innermost)
-    {
-        return Err(PastError::Compacted(lost_history_error(store, restore)));
-    }
-    let held_in_part = innermost.is_none()
-        && !query.is_single()
-        && had_allocation_inside(store, asked, chain.pools.last())?;
-    let generation = innermost.map(|past| past.then.generation);
-    let active = innermost.filter(|past| past.then.grace_period().is_none());
-    Ok(PastView {
-        revision,
-        values_unknown_before_ms: last_unrecorded_edit_ms(
-            store,
-            generation,
-            &chain.pools,
+impl State {
+    /// Like [`State::lookup`], at a point in the history. The deadline of a lease is omitted if it was replaced since.
+    ///
+    /// # Errors
+    /// [`PastError::Compacted`] if that point is older than the retained history; [`PastError::NotReached`];
+    /// [`Rejection::TenantNotFound`]; [`Rejection::TooMany`] if no allocation contains the block and there are too many
+    /// records to decide whether it was partly allocated.
+    pub fn lookup_at(
+        &self,
+        tenant: &Name,
+        space: &Name,
+        query: Prefix,
+        moment: Moment,
+    ) -> Result<PastView, PastError> {
+        let store = &self.store;
+        if !tenant_is_known(store, tenant) {
+            let tenant = tenant.clone();
+            let refused = Rejection::TenantNotFound { tenant };
+            return Err(PastError::Refused(Box::new(refused)));
+        }
+        let revision = resolve_history_point(store, moment)?;
+        let asked = PastQuery {
+            tenant,
+            space,
+            block: query,
             revision,
-        ),
-        lookup: LookupView {
-            query,
-            by: generation.and_then(|generation| allocation_start_requester(store, generation)),
-            allocation: innermost.map(|past| past_allocation_view(store, past)),
-            held_in_part,
-            claim: active
-                .and_then(|past| past_claim_view(store, past))
-                .map(Box::new),
-            pools: chain.pools,
-        },
-    })
-}
-
-/// Returns the spaces in which an allocation around a block has ended, or from which the block has moved.
-/// Implements [`State::former_spaces`](crate::State::former_spaces).
-pub(crate) fn former_spaces(
-    store: &Store,
-    tenant: &Name,
-    query: Prefix,
-    limit: usize,
-) -> Vec<Name> {
-    let moves = space_moves_in_revisions(store, 0..u64::MAX).rev();
-    let left = moves.filter(|moved| moved.covers(tenant, query));
-    let left = left.map(|moved| moved.from.clone());
-    let (index, tenant) = (
-        &store.index().ended,
-        store.interner().find(store.tables(), tenant.as_str()),
-    );
-    let has_ended = |space: &_| {
-        blocks_around(query).any(|block| {
-            index
-                .sequence_numbers_of_block((tenant, *space), block, 0)
-                .next()
-                .is_some()
+        };
+        let chain = if revision < values_known_from(store) {
+            chain_from_allocations(store, asked)
+        } else {
+            chain_from_pools(store, asked)
+        };
+        let innermost = chain
+            .allocations
+            .last()
+            .filter(|past| !chain.ends_in_child || past.then.block == query);
+        if let Moment::Time(_) = moment
+            && let Some(restore) = restore_making_holder_unknown(store, asked, innermost)
+        {
+            return Err(PastError::Compacted(lost_history_error(store, restore)));
+        }
+        let held_in_part = innermost.is_none()
+            && !query.is_single()
+            && had_allocation_inside(store, asked, chain.pools.last())?;
+        let generation = innermost.map(|past| past.then.generation);
+        let active = innermost.filter(|past| past.then.grace_period().is_none());
+        Ok(PastView {
+            revision,
+            values_unknown_before_ms: last_unrecorded_edit_ms(
+                store,
+                generation,
+                &chain.pools,
+                revision,
+            ),
+            lookup: LookupView {
+                query,
+                by: generation.and_then(|generation| allocation_start_requester(store, generation)),
+                allocation: innermost.map(|past| past_allocation_view(store, past)),
+                held_in_part,
+                claim: active
+                    .and_then(|past| past_claim_view(store, past))
+                    .map(Box::new),
+                pools: chain.pools,
+            },
         })
-    };
-    let spaces = index
-        .scopes(Some(tenant))
-        .map(|(_, space)| space)
-        .take(LIST_ROWS_EXAMINED_MAX)
-        .filter(has_ended);
-    let spaces = spaces.map(|space| interned_name(store, space));
-    spaces.chain(left).take(limit).collect()
+    }
+
+    /// Returns up to `limit` spaces in which the tenant's block `query` may have been earlier: spaces that it has moved
+    /// from, and spaces in which an allocation that contains it has ended. Examines the ended allocations of at most
+    /// 2,000 spaces.
+    pub fn former_spaces(&self, tenant: &Name, query: Prefix, limit: usize) -> Vec<Name> {
+        let store = &self.store;
+        let moves = space_moves_in_revisions(store, 0..u64::MAX).rev();
+        let left = moves.filter(|moved| moved.covers(tenant, query));
+        let left = left.map(|moved| moved.from.clone());
+        let (index, tenant) = (
+            &store.index().ended,
+            store.interner().find(store.tables(), tenant.as_str()),
+        );
+        let has_ended = |space: &_| {
+            blocks_around(query).any(|block| {
+                index
+                    .sequence_numbers_of_block((tenant, *space), block, 0)
+                    .next()
+                    .is_some()
+            })
+        };
+        let spaces = index
+            .scopes(Some(tenant))
+            .map(|(_, space)| space)
+            .take(LIST_ROWS_EXAMINED_MAX)
+            .filter(has_ended);
+        let spaces = spaces.map(|space| interned_name(store, space));
+        spaces.chain(left).take(limit).collect()
+    }
 }
 
 /// Returns the last restore if it makes the block's holder unknown: the pool was still closed at the asked revision,

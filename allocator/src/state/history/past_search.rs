@@ -10,7 +10,7 @@ use crate::snapshot::size;
 use crate::state::find::tenant_name;
 use crate::state::past_claims::events_of_revision;
 use crate::state::reads::search::{Found, SearchCursor, Searched, Seen};
-use crate::state::store::Store;
+use crate::state::store::State;
 use crate::state::views::pools::pool_view_without_usage;
 use crate::types::{ChangeView, Name};
 
@@ -120,87 +120,91 @@ impl SearchedHistory {
     }
 }
 
-/// Takes a snapshot of the history records for a search.
-/// Implements [`State::searched_history`](crate::State::searched_history).
-pub(crate) fn searched_history(store: &Store) -> SearchedHistory {
-    let (ended, replaced) = (&store.tables().ended, &store.tables().replaced);
-    SearchedHistory {
-        ended: (
-            ended.snapshot_pages(),
-            ended.first_sequence_number()..ended.next_sequence_number(),
-        ),
-        replaced: (
-            replaced.snapshot_pages(),
-            replaced.first_sequence_number()..replaced.next_sequence_number(),
-        ),
+impl State {
+    /// Takes a snapshot of the history for a search.
+    pub fn searched_history(&self) -> SearchedHistory {
+        let store = &self.store;
+        let (ended, replaced) = (&store.tables().ended, &store.tables().replaced);
+        SearchedHistory {
+            ended: (
+                ended.snapshot_pages(),
+                ended.first_sequence_number()..ended.next_sequence_number(),
+            ),
+            replaced: (
+                replaced.snapshot_pages(),
+                replaced.first_sequence_number()..replaced.next_sequence_number(),
+            ),
+        }
+    }
+
+    /// Like [`State::found`], for a cursor of [`SearchedHistory::records`]. Also returns the change that released the
+    /// object or replaced the matching values, if the history still has that change.
+    pub fn found_in_history(
+        &self,
+        tenant: Option<&Name>,
+        place: SearchCursor,
+        matches: impl FnOnce(&Seen<'_>) -> bool,
+    ) -> Option<(Found, Option<ChangeView>)> {
+        let store = &self.store;
+        let tables = store.tables();
+        let number_before = |end| sequence_number_at(place, end);
+        let event_of = |generation, revision| {
+            events_of_revision(store, revision).rfind(|event| event.generation == generation)
+        };
+        let released = |record: AllocationRecord<'_>| {
+            let (revision, _) = record.end()?;
+            let view =
+                past_claim_view(store, &allocation_at(store, record, store.meta().revision)?)?;
+            Some((
+                Found::Claim(Box::new(view)),
+                event_of(record.generation(), revision),
+            ))
+        };
+        let (found, event) = match place.table {
+            STAGE_KEPT => {
+                // Check the tenant and the match again, because the allocation's ID may have been reused since the search
+                // took its snapshot.
+                let kept = tables.allocations.get(place.index)?;
+                let claim = kept.claim().filter(|claim| {
+                    tenant.is_none_or(|name| name == tenant_name(store, claim.tenant))
+                })?;
+                let seen = Seen::of_claim(&claim.name, claim.extras.as_deref(), kept.block);
+                released(AllocationRecord::Live(kept)).filter(|_| matches(&seen))?
+            }
+            STAGE_ENDED => released(AllocationRecord::Ended(
+                tables
+                    .ended
+                    .get(number_before(tables.ended.next_sequence_number()))?,
+            ))?,
+            _ => {
+                let replaced = tables
+                    .replaced
+                    .get(number_before(tables.replaced.next_sequence_number()))?;
+                let revision = replaced.revision;
+                if let Some((_, pool)) = replaced.pool() {
+                    let event = pool_events(
+                        store,
+                        &pool.spec.tenant,
+                        &pool.spec.name,
+                        revision..u64::MAX,
+                    )
+                    .next();
+                    (
+                        Found::Pool(Box::new(pool_view_without_usage(store, pool))),
+                        event,
+                    )
+                } else {
+                    let event = event_of(replaced.allocation()?.generation, revision)?;
+                    let view = claim_of_event_at(store, event, revision.saturating_sub(1))?;
+                    (Found::Claim(Box::new(view)), Some(event))
+                }
+            }
+        };
+        Some((found, event.map(|event| audit_change_view(store, event))))
     }
 }
 
 /// The sequence number of the record at a cursor, in a table of the history whose next number is `end`.
 pub(super) fn sequence_number_at(place: SearchCursor, end: u64) -> u64 {
     end.saturating_sub(low_32_bits(end).wrapping_sub(!place.index).into())
-}
-
-/// Returns the past claim or pool at a cursor, with the change that ended its values.
-/// Implements [`State::found_in_history`](crate::State::found_in_history).
-pub(crate) fn found_in_history(
-    store: &Store,
-    tenant: Option<&Name>,
-    place: SearchCursor,
-    matches: impl FnOnce(&Seen<'_>) -> bool,
-) -> Option<(Found, Option<ChangeView>)> {
-    let tables = store.tables();
-    let number_before = |end| sequence_number_at(place, end);
-    let event_of = |generation, revision| {
-        events_of_revision(store, revision).rfind(|event| event.generation == generation)
-    };
-    let released = |record: AllocationRecord<'_>| {
-        let (revision, _) = record.end()?;
-        let view = past_claim_view(store, &allocation_at(store, record, store.meta().revision)?)?;
-        Some((
-            Found::Claim(Box::new(view)),
-            event_of(record.generation(), revision),
-        ))
-    };
-    let (found, event) = match place.table {
-        STAGE_KEPT => {
-            // Check the tenant and the match again, because the allocation's ID may have been reused since the search
-            // took its snapshot.
-            let kept = tables.allocations.get(place.index)?;
-            let claim = kept.claim().filter(|claim| {
-                tenant.is_none_or(|name| name == tenant_name(store, claim.tenant))
-            })?;
-            let seen = Seen::of_claim(&claim.name, claim.extras.as_deref(), kept.block);
-            released(AllocationRecord::Live(kept)).filter(|_| matches(&seen))?
-        }
-        STAGE_ENDED => released(AllocationRecord::Ended(
-            tables
-                .ended
-                .get(number_before(tables.ended.next_sequence_number()))?,
-        ))?,
-        _ => {
-            let replaced = tables
-                .replaced
-                .get(number_before(tables.replaced.next_sequence_number()))?;
-            let revision = replaced.revision;
-            if let Some((_, pool)) = replaced.pool() {
-                let event = pool_events(
-                    store,
-                    &pool.spec.tenant,
-                    &pool.spec.name,
-                    revision..u64::MAX,
-                )
-                .next();
-                (
-                    Found::Pool(Box::new(pool_view_without_usage(store, pool))),
-                    event,
-                )
-            } else {
-                let event = event_of(replaced.allocation()?.generation, revision)?;
-                let view = claim_of_event_at(store, event, revision.saturating_sub(1))?;
-                (Found::Claim(Box::new(view)), Some(event))
-            }
-        }
-    };
-    Some((found, event.map(|event| audit_change_view(store, event))))
 }

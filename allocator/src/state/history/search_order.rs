@@ -5,7 +5,7 @@ use crate::record::EndedAllocation;
 use crate::state::find::{is_old_block_of_moved_claim, tenant_find_or_reject};
 use crate::state::past_claims::{ClaimRecord, claim_at, events_of_revision};
 use crate::state::past_pools::pool_at;
-use crate::state::reads::listing::ListStep;
+use crate::state::reads::listing::Lists;
 use crate::state::reads::pool_order::changed_pools;
 use crate::state::reads::search::{SEARCH_STAGE_CLAIMS, SEARCH_STAGE_POOLS, SearchCursor, Seen};
 use crate::state::store::Store;
@@ -14,16 +14,20 @@ use crate::types::{EventKind, Name};
 use super::past_allocations::{AllocationRecord, succession_of_record};
 use super::past_search::{STAGE_ENDED, STAGE_KEPT, sequence_number_at};
 
-/// Implements [`Lists::search_has_moves`](crate::state::Lists::search_has_moves).
-pub(crate) fn search_has_moves(step: &ListStep<'_>, tenant: Option<&Name>) -> bool {
-    let tenant = tenant.and_then(|name| tenant_find_or_reject(step.store, name).ok());
-    let (lifecycle, since) = (&step.store.index().lifecycle, step.listing().order_revision);
-    let has_moves = lifecycle.has_successor_after(tenant, since)
-        || changed_pools(step).any(|(_, pool)| tenant.is_none_or(|tenant| tenant == pool.tenant));
-    if has_moves {
-        step.keep_order();
+impl Lists<'_> {
+    /// Whether an object in a search of one tenant, or of all, may have changed its place since the first page.
+    pub fn search_has_moves(&self, tenant: Option<&Name>) -> bool {
+        let step = &self.step;
+        let tenant = tenant.and_then(|name| tenant_find_or_reject(step.store, name).ok());
+        let (lifecycle, since) = (&step.store.index().lifecycle, step.listing().order_revision);
+        let has_moves = lifecycle.has_successor_after(tenant, since)
+            || changed_pools(step)
+                .any(|(_, pool)| tenant.is_none_or(|tenant| tenant == pool.tenant));
+        if has_moves {
+            step.keep_order();
+        }
+        has_moves
     }
-    has_moves
 }
 
 /// Implements [`State::seen_at`](crate::State::seen_at).

@@ -9,6 +9,7 @@ use crate::state::find::{
     LIST_ROWS_EXAMINED_MAX, pool_find, pool_find_or_reject, tenant_find_or_reject,
 };
 use crate::state::pools::aliases::pool_or_alias_view;
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::views::pools::pool_view;
 use crate::state::views::tenant_view;
@@ -27,52 +28,59 @@ struct InternedEventFilter {
     pool: Option<InternedStringId>,
 }
 
-/// Returns one page of the events after a position that match a filter.
-/// Implements [`State::watch`](crate::State::watch).
-pub(crate) fn watch_page(
-    store: &Store,
-    after: EventId,
-    filter: &EventFilter,
-    limit: usize,
-) -> Result<WatchPage, Compacted> {
-    events_reach(store, after)?;
-    let ring = &store.tables().events;
-    let mut page = WatchPage {
-        items: Vec::new(),
-        reached: after,
-        is_end: false,
-    };
-    let wanted = resolve_interned_filter(store, filter);
-    let (mut built, mut bytes) = (0_usize, 0_u64);
-    let first = store
-        .tables()
-        .events
-        .partition_point(|event| event.id() <= after);
-    let numbers = first..ring.next_sequence_number();
-    for number in numbers.take(LIST_ROWS_EXAMINED_MAX) {
-        let Some(event) = ring.get(number) else {
-            break;
+impl State {
+    /// Up to `limit` events after a position that match a filter. Examines at most 2,000 events, and resolves the
+    /// objects of at most `limit` events. The page ends at [`PAGE_VIEW_BYTES`](crate::memory::PAGE_VIEW_BYTES). A
+    /// position in the future yields no events.
+    ///
+    /// # Errors
+    /// [`Compacted`] if events after that position have been dropped.
+    pub fn watch(
+        &self,
+        after: EventId,
+        filter: &EventFilter,
+        limit: usize,
+    ) -> Result<WatchPage, Compacted> {
+        let store = &self.store;
+        events_reach(store, after)?;
+        let ring = &store.tables().events;
+        let mut page = WatchPage {
+            items: Vec::new(),
+            reached: after,
+            is_end: false,
         };
-        if built >= limit || bytes >= PAGE_VIEW_BYTES {
-            return Ok(page);
+        let wanted = resolve_interned_filter(store, filter);
+        let (mut built, mut bytes) = (0_usize, 0_u64);
+        let first = store
+            .tables()
+            .events
+            .partition_point(|event| event.id() <= after);
+        let numbers = first..ring.next_sequence_number();
+        for number in numbers.take(LIST_ROWS_EXAMINED_MAX) {
+            let Some(event) = ring.get(number) else {
+                break;
+            };
+            if built >= limit || bytes >= PAGE_VIEW_BYTES {
+                return Ok(page);
+            }
+            page.reached = event.id();
+            if let Some(wanted) = &wanted
+                && wanted.matches(event)
+                && event_holder_matches(store, event, filter)
+            {
+                built = built.saturating_add(1);
+                let event = to_watched_event(store, event);
+                bytes = bytes.saturating_add(event.view_bytes());
+                page.items.extend(filter.passes(&event).then_some(event));
+            }
         }
-        page.reached = event.id();
-        if let Some(wanted) = &wanted
-            && wanted.matches(event)
-            && event_holder_matches(store, event, filter)
-        {
-            built = built.saturating_add(1);
-            let event = to_watched_event(store, event);
-            bytes = bytes.saturating_add(event.view_bytes());
-            page.items.extend(filter.passes(&event).then_some(event));
+        let rows = ring.next_sequence_number().saturating_sub(first);
+        if rows <= u64::try_from(LIST_ROWS_EXAMINED_MAX).unwrap_or(u64::MAX) {
+            page.reached = after.max(events_end(store));
+            page.is_end = true;
         }
+        Ok(page)
     }
-    let rows = ring.next_sequence_number().saturating_sub(first);
-    if rows <= u64::try_from(LIST_ROWS_EXAMINED_MAX).unwrap_or(u64::MAX) {
-        page.reached = after.max(events_end(store));
-        page.is_end = true;
-    }
-    Ok(page)
 }
 
 /// Whether a tenant of this name exists or appears in the retained history.

@@ -13,6 +13,7 @@ use ipam_types::prefix_set::subnets;
 use crate::free::{CidrTrie, StepBudget};
 use crate::record::{Holder, PoolId};
 use crate::state::find::pool_by_name_or_full_alias;
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::store::index::usage::SubtreeUsage;
 use crate::state::validation::invalid_field_rejection;
@@ -26,48 +27,55 @@ const TRIE_STEPS_PER_CELL_MAX: u32 = 2_048;
 /// for 256 cells that are each a /16 with every other address allocated, and takes a few milliseconds.
 const TRIE_STEPS_PER_GRID_MAX: u32 = 270_000;
 
-/// Divides a CIDR of a pool into equal cells, and returns the content of each cell.
-/// Implements [`State::cells`](crate::State::cells).
-pub(crate) fn pool_cells(
-    store: &Store,
-    tenant: &Name,
-    pool: &Name,
-    within: Option<Prefix>,
-    length: Option<u8>,
-) -> Result<GridView, Rejection> {
-    let id = pool_by_name_or_full_alias(store, tenant, pool)?;
-    let index = store.pool_index(id);
-    let cidr = within
-        .or_else(|| index.tries.first().map(CidrTrie::cidr))
-        .filter(|cidr| index.trie_containing(*cidr).is_some())
-        .ok_or_else(|| {
-            let allowed = format!("a CIDR inside one of the CIDRs of pool {pool}");
-            invalid_field_rejection("within", "is outside the pool", allowed)
-        })?;
-    let shortest = cidr.length();
-    let longest = shortest
-        .saturating_add(GRID_BITS_MAX)
-        .min(cidr.family().bits());
-    let length = length.unwrap_or(longest & !7);
-    if !(shortest..=longest).contains(&length) {
-        let allowed = format!("{shortest} to {longest}");
-        return Err(invalid_field_rejection(
-            "prefixLength",
-            "must give 1 to 256 cells",
-            allowed,
-        ));
+impl State {
+    /// Divides `within` into at most 256 cells of prefix length `length`. By default, `within` is
+    /// the pool's lowest CIDR and `length` is the next octet boundary.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`]; [`Rejection::InvalidField`] if
+    /// `within` is not inside a CIDR of the pool or `length` does not give 1 to 256 cells.
+    pub fn cells(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        within: Option<Prefix>,
+        length: Option<u8>,
+    ) -> Result<GridView, Rejection> {
+        let store = &self.store;
+        let id = pool_by_name_or_full_alias(store, tenant, pool)?;
+        let index = store.pool_index(id);
+        let cidr = within
+            .or_else(|| index.tries.first().map(CidrTrie::cidr))
+            .filter(|cidr| index.trie_containing(*cidr).is_some())
+            .ok_or_else(|| {
+                let allowed = format!("a CIDR inside one of the CIDRs of pool {pool}");
+                invalid_field_rejection("within", "is outside the pool", allowed)
+            })?;
+        let shortest = cidr.length();
+        let longest = shortest
+            .saturating_add(GRID_BITS_MAX)
+            .min(cidr.family().bits());
+        let length = length.unwrap_or(longest & !7);
+        if !(shortest..=longest).contains(&length) {
+            let allowed = format!("{shortest} to {longest}");
+            return Err(invalid_field_rejection(
+                "prefixLength",
+                "must give 1 to 256 cells",
+                allowed,
+            ));
+        }
+        let (mut pools, mut budget) = (BTreeMap::new(), StepBudget::new(TRIE_STEPS_PER_GRID_MAX));
+        let cells = subnets(cidr, length)
+            .map(|cell| map_cell_view(store, id, cell, &mut pools, &mut budget));
+        let cells: Vec<CellView> = cells.collect();
+        let pools = pools.into_iter().map(|((block, _), name)| (block, name));
+        Ok(GridView {
+            cidr,
+            prefix_length: length,
+            cells,
+            pools: pools.collect(),
+        })
     }
-    let (mut pools, mut budget) = (BTreeMap::new(), StepBudget::new(TRIE_STEPS_PER_GRID_MAX));
-    let cells =
-        subnets(cidr, length).map(|cell| map_cell_view(store, id, cell, &mut pools, &mut budget));
-    let cells: Vec<CellView> = cells.collect();
-    let pools = pools.into_iter().map(|((block, _), name)| (block, name));
-    Ok(GridView {
-        cidr,
-        prefix_length: length,
-        cells,
-        pools: pools.collect(),
-    })
 }
 
 /// Builds the view of one cell. Descends through the tenant's child pools that cover the cell, and adds them to `pools`

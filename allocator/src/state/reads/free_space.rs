@@ -7,56 +7,70 @@ use crate::free::{CidrTrie, Wanted};
 use crate::state::find::{
     LIST_ROWS_EXAMINED_MAX, pool_by_name_or_full_alias, pools_by_name_or_alias,
 };
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::store::index::pool::PoolIndex;
 use crate::types::{
     Address, Count, Family, Name, Prefix, Rejection, add_counts, address_number, address_of_number,
 };
 
-/// Returns the address family of a pool.
-/// Implements [`State::pool_family`](crate::State::pool_family).
-pub(crate) fn pool_family(store: &Store, tenant: &Name, pool: &Name) -> Result<Family, Rejection> {
-    let pools = pools_by_name_or_alias(store, tenant, pool)?;
-    let first = pools.first().expect("a name that resolves has a pool");
-    Ok(store.pool(*first).family)
-}
+impl State {
+    /// The family of a pool.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn pool_family(&self, tenant: &Name, pool: &Name) -> Result<Family, Rejection> {
+        let store = &self.store;
+        let pools = pools_by_name_or_alias(store, tenant, pool)?;
+        let first = pools.first().expect("a name that resolves has a pool");
+        Ok(store.pool(*first).family)
+    }
 
-/// Lists a pool's free blocks of one prefix length, or else its maximal free blocks.
-/// Implements [`State::free_blocks`](crate::State::free_blocks).
-pub(crate) fn free_blocks(
-    store: &Store,
-    tenant: &Name,
-    pool: &Name,
-    prefix_length: Option<u8>,
-    limit: usize,
-) -> Result<Vec<Prefix>, Rejection> {
-    let index = store.pool_index(pool_by_name_or_full_alias(store, tenant, pool)?);
-    let limit = limit.min(LIST_ROWS_EXAMINED_MAX);
-    Ok(match prefix_length {
-        Some(length) => free_blocks_of_length(store, index, length, limit),
-        None => maximal_free_blocks(store, index, limit),
-    })
-}
-
-/// Counts a pool's free blocks of one prefix length, or else its maximal free blocks.
-/// Implements [`State::free_count`](crate::State::free_count).
-pub(crate) fn free_count(
-    store: &Store,
-    tenant: &Name,
-    pool: &Name,
-    prefix_length: Option<u8>,
-) -> Result<Count, Rejection> {
-    let index = store.pool_index(pool_by_name_or_full_alias(store, tenant, pool)?);
-    Ok(if let Some(length) = prefix_length {
-        index.count_allocatable_blocks(length)
-    } else {
-        let counts = index.tries.iter().flat_map(|trie| {
-            possible_prefix_lengths(trie).map(|length| trie.maximal_free_block_count(length))
-        });
-        counts.fold(Count::ZERO, |sum, count| {
-            add_counts(sum, Count::from(u64::from(count)))
+    /// Lists a pool's free blocks of `prefix_length` by address or, without a length, its maximal free blocks by size
+    /// and then address. Returns at most `limit` blocks, capped at 2,000, and none for a length that is invalid in the
+    /// family.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn free_blocks(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        prefix_length: Option<u8>,
+        limit: usize,
+    ) -> Result<Vec<Prefix>, Rejection> {
+        let store = &self.store;
+        let index = store.pool_index(pool_by_name_or_full_alias(store, tenant, pool)?);
+        let limit = limit.min(LIST_ROWS_EXAMINED_MAX);
+        Ok(match prefix_length {
+            Some(length) => free_blocks_of_length(store, index, length, limit),
+            None => maximal_free_blocks(store, index, limit),
         })
-    })
+    }
+
+    /// Counts a pool's free blocks of `prefix_length` or, without a length, its maximal free blocks.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn free_count(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        prefix_length: Option<u8>,
+    ) -> Result<Count, Rejection> {
+        let store = &self.store;
+        let index = store.pool_index(pool_by_name_or_full_alias(store, tenant, pool)?);
+        Ok(if let Some(length) = prefix_length {
+            index.count_allocatable_blocks(length)
+        } else {
+            let counts = index.tries.iter().flat_map(|trie| {
+                possible_prefix_lengths(trie).map(|length| trie.maximal_free_block_count(length))
+            });
+            counts.fold(Count::ZERO, |sum, count| {
+                add_counts(sum, Count::from(u64::from(count)))
+            })
+        })
+    }
 }
 
 fn maximal_free_blocks(store: &Store, index: &PoolIndex, limit: usize) -> Vec<Prefix> {

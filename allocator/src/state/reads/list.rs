@@ -12,6 +12,8 @@ use crate::ordered_index::IndexKey;
 use crate::record::{Allocation, AllocationId, Claim, Pool, PoolId, TenantId};
 use crate::state::find::{claim_find, pools_by_name_or_alias, tenant_find_or_reject};
 use crate::state::pools::aliases::pool_or_alias_view;
+use crate::state::reads::listing::Lists;
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::views::claims::{claim_not_found_rejection, claim_view, claim_view_by_id};
 use crate::state::views::pools::pool_view;
@@ -36,54 +38,84 @@ pub(crate) fn tenant_get(store: &Store, tenant: &Name) -> Result<TenantView, Rej
     Ok(tenant_view(store, tenant_find_or_reject(store, tenant)?))
 }
 
-/// Lists the tenants that match a filter, by name.
-/// Implements [`State::tenants`](crate::State::tenants).
-pub(crate) fn tenants_list(
-    store: &Store,
-    filter: &TenantFilter,
-    after: Option<&Name>,
-    limit: usize,
-) -> Page<TenantView, Name> {
-    let mut builder = ListPageBuilder::new(limit);
-    let mut ids = tenants_after(store, after);
-    let more = loop {
-        match ids.next() {
-            None => break false,
-            Some(_) if builder.is_full() => break true,
-            Some(id) => {
-                let spec = &store.tenant(id).spec;
-                let passes = filter.labels.matches_labels(&spec.labels);
-                builder.add_examined_row(spec.name.clone(), passes.then(|| tenant_view(store, id)));
+impl State {
+    /// Lists the tenants that match a filter, in order of name.
+    pub fn tenants(
+        &self,
+        filter: &TenantFilter,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Page<TenantView, Name> {
+        let store = &self.store;
+        let mut builder = ListPageBuilder::new(limit);
+        let mut ids = tenants_after(store, after);
+        let more = loop {
+            match ids.next() {
+                None => break false,
+                Some(_) if builder.is_full() => break true,
+                Some(id) => {
+                    let spec = &store.tenant(id).spec;
+                    let passes = filter.labels.matches_labels(&spec.labels);
+                    builder.add_examined_row(
+                        spec.name.clone(),
+                        passes.then(|| tenant_view(store, id)),
+                    );
+                }
             }
-        }
-    };
-    builder.into_page(more)
-}
+        };
+        builder.into_page(more)
+    }
 
-/// Lists the tenants in `among` that match a filter, by name.
-/// Implements [`State::tenants_among`](crate::State::tenants_among).
-pub(crate) fn tenants_among(
-    store: &Store,
-    among: &BTreeSet<&Name>,
-    filter: &TenantFilter,
-    after: Option<&Name>,
-    limit: usize,
-) -> Page<TenantView, Name> {
-    let mut builder = ListPageBuilder::new(limit);
-    let mut names = among.iter().filter(|name| Some(**name) > after);
-    let more = loop {
-        match names.next() {
-            None => break false,
-            Some(_) if builder.is_full() => break true,
-            Some(name) => {
-                let tenant = tenant_get(store, name).ok();
-                let passes =
-                    |tenant: &TenantView| filter.labels.matches_labels(&tenant.spec.labels);
-                builder.add_examined_row(Name::clone(name), tenant.filter(passes));
+    /// Lists only the given tenants, by name.
+    pub fn tenants_among(
+        &self,
+        among: &BTreeSet<&Name>,
+        filter: &TenantFilter,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Page<TenantView, Name> {
+        let mut builder = ListPageBuilder::new(limit);
+        let mut names = among.iter().filter(|name| Some(**name) > after);
+        let more = loop {
+            match names.next() {
+                None => break false,
+                Some(_) if builder.is_full() => break true,
+                Some(name) => {
+                    let tenant = tenant_get(&self.store, name).ok();
+                    let passes =
+                        |tenant: &TenantView| filter.labels.matches_labels(&tenant.spec.labels);
+                    builder.add_examined_row(Name::clone(name), tenant.filter(passes));
+                }
             }
+        };
+        builder.into_page(more)
+    }
+
+    /// Returns the view of the named pool. For an alias, returns a view that presents the alias as one pool.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn pool(&self, tenant: &Name, pool: &Name) -> Result<PoolView, Rejection> {
+        let store = &self.store;
+        Ok(pool_or_alias_view(
+            store,
+            pool,
+            &pools_by_name_or_alias(store, tenant, pool)?,
+        ))
+    }
+
+    /// Returns the view of one active claim.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`]; [`Rejection::ClaimNotFound`] with the last allocation of that name.
+    pub fn claim(&self, tenant: &Name, claim: &Name) -> Result<ClaimView, Rejection> {
+        let store = &self.store;
+        let tenant = tenant_find_or_reject(store, tenant)?;
+        match claim_find(store, tenant, claim) {
+            Some(id) => Ok(claim_view_by_id(store, id)),
+            None => Err(claim_not_found_rejection(store, tenant, claim)),
         }
-    };
-    builder.into_page(more)
+    }
 }
 
 pub(crate) fn tenants_after(store: &Store, after: Option<&Name>) -> impl Iterator<Item = TenantId> {
@@ -94,36 +126,57 @@ pub(crate) fn tenants_after(store: &Store, after: Option<&Name>) -> impl Iterato
         .iter_after(key, store.tables().tenant_keys())
 }
 
-/// Returns the view of one pool, or of an alias as if it were a pool.
-/// Implements [`State::pool`](crate::State::pool).
-pub(crate) fn pool_get(store: &Store, tenant: &Name, pool: &Name) -> Result<PoolView, Rejection> {
-    Ok(pool_or_alias_view(
-        store,
-        pool,
-        &pools_by_name_or_alias(store, tenant, pool)?,
-    ))
-}
+impl Lists<'_> {
+    /// Lists a tenant's pools that match a filter, in order of name.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn pools(
+        &self,
+        tenant: &Name,
+        filter: &PoolFilter,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Page<PoolView, Name>, Rejection> {
+        let step = &self.step;
+        let tenant = tenant_find_or_reject(step.store, tenant)?;
+        let mut builder = ListPageBuilder::new(limit);
+        let flow = list_tenant_pools(
+            step,
+            tenant,
+            ListTenantScope::Tenant,
+            filter,
+            after,
+            &mut builder,
+        );
+        Ok(builder.into_page(flow.is_break()))
+    }
 
-/// Lists a tenant's pools that match a filter, by name.
-/// Implements [`State::pools`](crate::State::pools).
-pub(crate) fn pools_list(
-    step: &ListStep<'_>,
-    tenant: &Name,
-    filter: &PoolFilter,
-    after: Option<&Name>,
-    limit: usize,
-) -> Result<Page<PoolView, Name>, Rejection> {
-    let tenant = tenant_find_or_reject(step.store, tenant)?;
-    let mut builder = ListPageBuilder::new(limit);
-    let flow = list_tenant_pools(
-        step,
-        tenant,
-        ListTenantScope::Tenant,
-        filter,
-        after,
-        &mut builder,
-    );
-    Ok(builder.into_page(flow.is_break()))
+    /// Lists a tenant's claims by name. If the filter asks for the phase `Released`, lists the tenant's blocks in a
+    /// grace period instead, by generation.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn claims(
+        &self,
+        tenant: &Name,
+        filter: &ClaimFilter,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Page<ClaimView, Name>, Rejection> {
+        let step = &self.step;
+        let tenant = tenant_find_or_reject(step.store, tenant)?;
+        let mut builder = ListPageBuilder::new(limit);
+        let flow = list_tenant_claims(
+            step,
+            tenant,
+            ListTenantScope::Tenant,
+            filter,
+            after,
+            &mut builder,
+        );
+        Ok(builder.into_page(flow.is_break()))
+    }
 }
 
 /// Adds a tenant's matching pools whose names sort after `after` to the page, until the page is full.
@@ -198,42 +251,6 @@ fn pool_phase(store: &Store, id: PoolId) -> PoolPhase {
         store.pool(id).not_allocating_since_ms(),
         exhausted.and_then(|content| content.exhausted_since_ms),
     )
-}
-
-/// Returns the view of one active claim.
-/// Implements [`State::claim`](crate::State::claim).
-pub(crate) fn claim_get(
-    store: &Store,
-    tenant: &Name,
-    claim: &Name,
-) -> Result<ClaimView, Rejection> {
-    let tenant = tenant_find_or_reject(store, tenant)?;
-    match claim_find(store, tenant, claim) {
-        Some(id) => Ok(claim_view_by_id(store, id)),
-        None => Err(claim_not_found_rejection(store, tenant, claim)),
-    }
-}
-
-/// Lists a tenant's claims that match a filter.
-/// Implements [`State::claims`](crate::State::claims).
-pub(crate) fn claims_list(
-    step: &ListStep<'_>,
-    tenant: &Name,
-    filter: &ClaimFilter,
-    after: Option<&Name>,
-    limit: usize,
-) -> Result<Page<ClaimView, Name>, Rejection> {
-    let tenant = tenant_find_or_reject(step.store, tenant)?;
-    let mut builder = ListPageBuilder::new(limit);
-    let flow = list_tenant_claims(
-        step,
-        tenant,
-        ListTenantScope::Tenant,
-        filter,
-        after,
-        &mut builder,
-    );
-    Ok(builder.into_page(flow.is_break()))
 }
 
 /// Adds a tenant's matching claims whose names sort after `after` to the page, until the page is full.

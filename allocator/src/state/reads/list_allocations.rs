@@ -4,6 +4,8 @@ use core::ops::ControlFlow;
 
 use crate::record::{Allocation, AllocationId, Claim, Holder, Pool, TenantId};
 use crate::state::find::{containment_chains, tenant_find_or_reject};
+use crate::state::reads::listing::Lists;
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::views::allocation_view;
 use crate::types::{
@@ -16,26 +18,32 @@ use super::listing::ListStep;
 use super::page::{ListPageBuilder, ListTenantScope, passes_optional_filter};
 use super::pool_order::PoolOrder;
 
-/// Lists a tenant's allocations that match a filter.
-/// Implements [`State::allocations`](crate::State::allocations).
-pub(crate) fn allocations_list(
-    step: &ListStep<'_>,
-    tenant: &Name,
-    filter: &AllocationFilter,
-    after: Option<&AllocationKey>,
-    limit: usize,
-) -> Result<Page<AllocationView, AllocationKey>, Rejection> {
-    let tenant = tenant_find_or_reject(step.store, tenant)?;
-    let mut builder = ListPageBuilder::new(limit);
-    let flow = list_tenant_allocations(
-        step,
-        tenant,
-        ListTenantScope::Tenant,
-        filter,
-        after,
-        &mut builder,
-    );
-    Ok(builder.into_page(flow.is_break()))
+impl Lists<'_> {
+    /// Lists the allocations in a tenant's pools by pool name and address, then its allocations in other tenants' pools
+    /// by address.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn allocations(
+        &self,
+        tenant: &Name,
+        filter: &AllocationFilter,
+        after: Option<&AllocationKey>,
+        limit: usize,
+    ) -> Result<Page<AllocationView, AllocationKey>, Rejection> {
+        let step = &self.step;
+        let tenant = tenant_find_or_reject(step.store, tenant)?;
+        let mut builder = ListPageBuilder::new(limit);
+        let flow = list_tenant_allocations(
+            step,
+            tenant,
+            ListTenantScope::Tenant,
+            filter,
+            after,
+            &mut builder,
+        );
+        Ok(builder.into_page(flow.is_break()))
+    }
 }
 
 /// Adds a tenant's allocations after a key, until the page is full.
@@ -257,26 +265,32 @@ fn allocation_matches_filter(
         && filter.labels.matches(label)
 }
 
-/// Returns the innermost allocation of exactly the block `cidr`.
-/// Implements [`State::allocation`](crate::State::allocation).
-pub(crate) fn allocation_get(
-    store: &Store,
-    tenant: &Name,
-    space: &Name,
-    cidr: Prefix,
-) -> Result<AllocationView, Rejection> {
-    let id = tenant_find_or_reject(store, tenant)?;
-    let exact = containment_chains(store, id, space, cidr).find_map(|(_, allocations)| {
-        let is_exact = |allocation: &AllocationId| store.allocation(*allocation).block == cidr;
-        allocations.into_iter().rev().find(is_exact)
-    });
-    exact
-        .map(|allocation: AllocationId| allocation_view(store, allocation))
-        .ok_or_else(|| Rejection::AllocationNotFound {
-            tenant: tenant.clone(),
-            space: space.clone(),
-            cidr,
-        })
+impl State {
+    /// Returns the allocation of exactly the block `cidr`. If there are several, as for a claim of a whole child pool,
+    /// returns the innermost.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::AllocationNotFound`].
+    pub fn allocation(
+        &self,
+        tenant: &Name,
+        space: &Name,
+        cidr: Prefix,
+    ) -> Result<AllocationView, Rejection> {
+        let store = &self.store;
+        let id = tenant_find_or_reject(store, tenant)?;
+        let exact = containment_chains(store, id, space, cidr).find_map(|(_, allocations)| {
+            let is_exact = |allocation: &AllocationId| store.allocation(*allocation).block == cidr;
+            allocations.into_iter().rev().find(is_exact)
+        });
+        exact
+            .map(|allocation: AllocationId| allocation_view(store, allocation))
+            .ok_or_else(|| Rejection::AllocationNotFound {
+                tenant: tenant.clone(),
+                space: space.clone(),
+                cidr,
+            })
+    }
 }
 
 fn allocation_pool_matches(pool: &Pool, filter: &AllocationFilter) -> bool {

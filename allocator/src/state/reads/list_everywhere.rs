@@ -9,6 +9,7 @@ use core::ops::ControlFlow;
 
 use crate::record::TenantId;
 use crate::state::find::{tenant_find_or_reject, tenant_name};
+use crate::state::reads::listing::Lists;
 use crate::state::store::Store;
 use crate::types::{
     AllocationFilter, AllocationKey, AllocationView, ClaimFilter, ClaimView, Name, Page,
@@ -17,46 +18,48 @@ use crate::types::{
 
 use super::list::{list_tenant_claims, list_tenant_pools, tenants_after};
 use super::list_allocations::list_tenant_allocations;
-use super::listing::ListStep;
 use super::page::{ListPageBuilder, ListTenantScope};
 
-/// Lists the pools of all tenants that match a filter.
-/// Implements [`State::pools_everywhere`](crate::State::pools_everywhere).
-pub(crate) fn pools_everywhere(
-    step: &ListStep<'_>,
-    filter: &PoolFilter,
-    after: Option<&TenantKey<Name>>,
-    limit: usize,
-) -> Page<PoolView, TenantKey<Name>> {
-    list_across_tenants(step.store, after, limit, |tenant, after, builder| {
-        list_tenant_pools(step, tenant, ListTenantScope::All, filter, after, builder)
-    })
-}
+impl Lists<'_> {
+    /// Lists the pools of all tenants that match a filter, in order of tenant name and pool name.
+    pub fn pools_everywhere(
+        &self,
+        filter: &PoolFilter,
+        after: Option<&TenantKey<Name>>,
+        limit: usize,
+    ) -> Page<PoolView, TenantKey<Name>> {
+        let step = &self.step;
+        list_across_tenants(step.store, after, limit, |tenant, after, builder| {
+            list_tenant_pools(step, tenant, ListTenantScope::All, filter, after, builder)
+        })
+    }
 
-/// Lists the claims of all tenants that match a filter.
-/// Implements [`State::claims_everywhere`](crate::State::claims_everywhere).
-pub(crate) fn claims_everywhere(
-    step: &ListStep<'_>,
-    filter: &ClaimFilter,
-    after: Option<&TenantKey<Name>>,
-    limit: usize,
-) -> Page<ClaimView, TenantKey<Name>> {
-    list_across_tenants(step.store, after, limit, |tenant, after, builder| {
-        list_tenant_claims(step, tenant, ListTenantScope::All, filter, after, builder)
-    })
-}
+    /// Lists the claims of all tenants that match a filter, in order of tenant name and claim name.
+    pub fn claims_everywhere(
+        &self,
+        filter: &ClaimFilter,
+        after: Option<&TenantKey<Name>>,
+        limit: usize,
+    ) -> Page<ClaimView, TenantKey<Name>> {
+        let step = &self.step;
+        list_across_tenants(step.store, after, limit, |tenant, after, builder| {
+            list_tenant_claims(step, tenant, ListTenantScope::All, filter, after, builder)
+        })
+    }
 
-/// Lists the allocations of all tenants that match a filter.
-/// Implements [`State::allocations_everywhere`](crate::State::allocations_everywhere).
-pub(crate) fn allocations_everywhere(
-    step: &ListStep<'_>,
-    filter: &AllocationFilter,
-    after: Option<&TenantKey<AllocationKey>>,
-    limit: usize,
-) -> Page<AllocationView, TenantKey<AllocationKey>> {
-    list_across_tenants(step.store, after, limit, |tenant, after, builder| {
-        list_tenant_allocations(step, tenant, ListTenantScope::All, filter, after, builder)
-    })
+    /// Lists the allocations of all tenants, by the name of the holder's tenant and then as in that tenant's own list.
+    /// A pool's own reservations are listed under the pool's tenant.
+    pub fn allocations_everywhere(
+        &self,
+        filter: &AllocationFilter,
+        after: Option<&TenantKey<AllocationKey>>,
+        limit: usize,
+    ) -> Page<AllocationView, TenantKey<AllocationKey>> {
+        let step = &self.step;
+        list_across_tenants(step.store, after, limit, |tenant, after, builder| {
+            list_tenant_allocations(step, tenant, ListTenantScope::All, filter, after, builder)
+        })
+    }
 }
 
 /// Builds a page from per-tenant lists. `part` adds one tenant's items after a key, until the page is full.

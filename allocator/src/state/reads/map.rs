@@ -10,6 +10,7 @@ use crate::state::find::{
 };
 use crate::state::layout::shortest_prefix_length;
 use crate::state::pools::constraints::check_family_matches_pool;
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
@@ -20,53 +21,61 @@ use crate::types::{
 /// The base-2 logarithm of the default number of cells in a pool's largest CIDR.
 const DEFAULT_CELL_COUNT_LOG2: u8 = 8;
 
-/// Returns the layout of a pool as runs of adjacent cells of the same kind.
-/// Implements [`State::map`](crate::State::map).
-pub(crate) fn pool_map(
-    store: &Store,
-    tenant: &Name,
-    pool: &Name,
-    length: Option<u8>,
-    from: Option<Address>,
-    limit: usize,
-) -> Result<MapView, Rejection> {
-    let id = pool_by_name_or_full_alias(store, tenant, pool)?;
-    let pool = store.pool(id);
-    let bits = pool.family.bits();
-    if length.is_some_and(|length| length > bits) {
-        return Err(invalid_field_rejection(
-            "prefixLength",
-            "the family has no such length",
-            alloc::format!("0 to {bits}"),
-        ));
-    }
-    check_family_matches_pool("from", from.map(Family::of), pool.family)?;
-    let length = length.unwrap_or_else(|| {
-        shortest_prefix_length(pool.blocks.iter().map(|block| block.cidr))
-            .saturating_add(DEFAULT_CELL_COUNT_LOG2)
-            .min(bits)
-    });
-    let mut runs = MapRunCollector {
-        limit: limit.clamp(1, LIST_ROWS_EXAMINED_MAX),
-        ..MapRunCollector::default()
-    };
-    for trie in &store.pool_index(id).tries {
-        runs.is_last_run_closed = true;
-        let cidr = trie.cidr();
-        let from = from.filter(|from| cidr.contains_address(*from) || *from > cidr.last());
-        let visited = trie.visit_cells(&store.index().nodes, length, from, &mut |piece| {
-            let (block, kind) = layout_piece_to_map_entry(store, piece);
-            runs.push(block, kind)
-        });
-        if visited.is_break() {
-            break;
+impl State {
+    /// The layout of a pool in cells of prefix length `length`, starting at `from`. Adjacent cells of
+    /// one kind form a run. Returns at most `limit` runs and visits at most 2,000 pieces, however many
+    /// allocations the pool has. By default, the largest CIDR has 256 cells.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`]; [`Rejection::InvalidField`] for a
+    /// length that the family does not have, [`Rejection::FamilyMismatch`] for `from`.
+    pub fn map(
+        &self,
+        tenant: &Name,
+        pool: &Name,
+        length: Option<u8>,
+        from: Option<Address>,
+        limit: usize,
+    ) -> Result<MapView, Rejection> {
+        let store = &self.store;
+        let id = pool_by_name_or_full_alias(store, tenant, pool)?;
+        let pool = store.pool(id);
+        let bits = pool.family.bits();
+        if length.is_some_and(|length| length > bits) {
+            return Err(invalid_field_rejection(
+                "prefixLength",
+                "the family has no such length",
+                alloc::format!("0 to {bits}"),
+            ));
         }
+        check_family_matches_pool("from", from.map(Family::of), pool.family)?;
+        let length = length.unwrap_or_else(|| {
+            shortest_prefix_length(pool.blocks.iter().map(|block| block.cidr))
+                .saturating_add(DEFAULT_CELL_COUNT_LOG2)
+                .min(bits)
+        });
+        let mut runs = MapRunCollector {
+            limit: limit.clamp(1, LIST_ROWS_EXAMINED_MAX),
+            ..MapRunCollector::default()
+        };
+        for trie in &store.pool_index(id).tries {
+            runs.is_last_run_closed = true;
+            let cidr = trie.cidr();
+            let from = from.filter(|from| cidr.contains_address(*from) || *from > cidr.last());
+            let visited = trie.visit_cells(&store.index().nodes, length, from, &mut |piece| {
+                let (block, kind) = layout_piece_to_map_entry(store, piece);
+                runs.push(block, kind)
+            });
+            if visited.is_break() {
+                break;
+            }
+        }
+        Ok(MapView {
+            prefix_length: length,
+            runs: runs.runs,
+            next: runs.next,
+        })
     }
-    Ok(MapView {
-        prefix_length: length,
-        runs: runs.runs,
-        next: runs.next,
-    })
 }
 
 fn layout_piece_to_map_entry(store: &Store, piece: LayoutPiece) -> (Prefix, MapKind) {

@@ -10,7 +10,7 @@ use crate::cow_pages::CowPages;
 use crate::record::{Allocation, Claim, Extras, PackedLabels, Pool, PoolBlock, Tenant, TenantId};
 use crate::snapshot::size;
 use crate::state::find::{claim_find, is_old_block_of_moved_claim, tenant_find_or_reject};
-use crate::state::store::Store;
+use crate::state::store::State;
 use crate::state::views::claims::claim_view;
 use crate::state::views::pools::pool_view;
 use crate::state::views::tenant_view;
@@ -136,58 +136,61 @@ pub struct Searched {
     pub(crate) allocations: CowPages<Allocation, { size::ALLOCATIONS_PER_PAGE }>,
 }
 
-/// Takes a snapshot of the current objects for a search.
-/// Implements [`State::searched`](crate::State::searched).
-pub(crate) fn searched_snapshot(
-    store: &Store,
-    tenant: Option<&Name>,
-) -> Result<Searched, Rejection> {
-    let tenant = tenant
-        .map(|tenant| tenant_find_or_reject(store, tenant))
-        .transpose()?;
-    Ok(Searched {
-        tenant,
-        scope: SearchScope::new(store, tenant),
-        tenants: store.tables().tenants.snapshot_pages(),
-        pools: store.tables().pools.snapshot_pages(),
-        allocations: store.tables().allocations.snapshot_pages(),
-    })
-}
+impl State {
+    /// Takes a snapshot for a search. Tenants themselves are found only in a search across all tenants.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn searched(&self, tenant: Option<&Name>) -> Result<Searched, Rejection> {
+        let store = &self.store;
+        let tenant = tenant
+            .map(|tenant| tenant_find_or_reject(store, tenant))
+            .transpose()?;
+        Ok(Searched {
+            tenant,
+            scope: SearchScope::new(store, tenant),
+            tenants: store.tables().tenants.snapshot_pages(),
+            pools: store.tables().pools.snapshot_pages(),
+            allocations: store.tables().allocations.snapshot_pages(),
+        })
+    }
 
-/// Returns the object that is currently at a cursor, if it belongs to the tenant and still matches.
-/// Implements [`State::found`](crate::State::found).
-pub(crate) fn found_objects(
-    store: &Store,
-    tenant: Option<&Name>,
-    place: SearchCursor,
-    matches: impl FnOnce(&Seen<'_>) -> bool,
-) -> Option<Found> {
-    let tenant = match tenant {
-        Some(tenant) => Some(tenant_find_or_reject(store, tenant).ok()?),
-        None => None,
-    };
-    let (tables, index) = (store.tables(), place.index);
-    match place.table {
-        SEARCH_STAGE_TENANTS => {
-            let is_wanted = searchable_tenant_fields(tables.tenants.get(index), tenant)
-                .is_some_and(|seen| matches(&seen));
-            is_wanted.then(|| Found::Tenant(Box::new(tenant_view(store, index))))
-        }
-        SEARCH_STAGE_POOLS => {
-            let is_wanted = searchable_pool_fields(tables.pools.get(index), tenant)
-                .is_some_and(|seen| matches(&seen));
-            is_wanted.then(|| Found::Pool(Box::new(pool_view(store, index))))
-        }
-        _ => {
-            let mut allocation = tables.allocations.get(index)?;
-            // Follow a claim that has moved since the search took its snapshot.
-            if is_old_block_of_moved_claim(store, allocation) {
-                let claim = allocation.claim()?;
-                allocation = store.allocation(claim_find(store, claim.tenant, &claim.name)?);
+    /// Returns the current view of the object at the search cursor `place`. `None` unless the object exists, belongs to
+    /// `tenant` and passes `matches`.
+    pub fn found(
+        &self,
+        tenant: Option<&Name>,
+        place: SearchCursor,
+        matches: impl FnOnce(&Seen<'_>) -> bool,
+    ) -> Option<Found> {
+        let store = &self.store;
+        let tenant = match tenant {
+            Some(tenant) => Some(tenant_find_or_reject(store, tenant).ok()?),
+            None => None,
+        };
+        let (tables, index) = (store.tables(), place.index);
+        match place.table {
+            SEARCH_STAGE_TENANTS => {
+                let is_wanted = searchable_tenant_fields(tables.tenants.get(index), tenant)
+                    .is_some_and(|seen| matches(&seen));
+                is_wanted.then(|| Found::Tenant(Box::new(tenant_view(store, index))))
             }
-            let claim = active_claim_of_allocation(allocation, tenant)?;
-            matches(&searchable_claim_fields(claim, allocation))
-                .then(|| Found::Claim(Box::new(claim_view(store, allocation, claim))))
+            SEARCH_STAGE_POOLS => {
+                let is_wanted = searchable_pool_fields(tables.pools.get(index), tenant)
+                    .is_some_and(|seen| matches(&seen));
+                is_wanted.then(|| Found::Pool(Box::new(pool_view(store, index))))
+            }
+            _ => {
+                let mut allocation = tables.allocations.get(index)?;
+                // Follow a claim that has moved since the search took its snapshot.
+                if is_old_block_of_moved_claim(store, allocation) {
+                    let claim = allocation.claim()?;
+                    allocation = store.allocation(claim_find(store, claim.tenant, &claim.name)?);
+                }
+                let claim = active_claim_of_allocation(allocation, tenant)?;
+                matches(&searchable_claim_fields(claim, allocation))
+                    .then(|| Found::Claim(Box::new(claim_view(store, allocation, claim))))
+            }
         }
     }
 }

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use crate::record::PoolId;
 use crate::state::find::pool_by_name_or_full_alias;
+use crate::state::store::State;
 use crate::state::store::Store;
 use crate::state::views::pools::{pool_address_capacity, pool_fullness, utilization_e4};
 use crate::types::{Name, Prefix, Rejection, TreeNode, len_to_u64};
@@ -11,46 +12,52 @@ use crate::types::{Name, Prefix, Rejection, TreeNode, len_to_u64};
 /// Maximum number of pools in a tree view.
 const TREE_POOLS_MAX: usize = 1_000;
 
-/// Returns a pool with its descendants, at most [`TREE_POOLS_MAX`] pools in all.
-/// Implements [`State::tree`](crate::State::tree).
-pub(crate) fn pool_tree(store: &Store, tenant: &Name, pool: &Name) -> Result<TreeNode, Rejection> {
-    let top = pool_by_name_or_full_alias(store, tenant, pool)?;
-    let owner = store.pool(top).tenant;
-    // List the pools breadth first, each with the index of its parent, which comes earlier in the list.
-    let mut order: Vec<(PoolId, Option<usize>)> = Vec::from([(top, None)]);
-    let mut index = 0_usize;
-    while let Some((id, _)) = order.get(index) {
-        let room = TREE_POOLS_MAX.saturating_sub(order.len());
-        // Leave out the children of another tenant's pool, because its contents are private.
-        let seen = store.pool(*id).tenant == owner;
-        let room = if seen { room } else { 0 };
-        let blocks = store.pool_index(*id).usage.children.iter();
-        let is_first = |(block, child): &&(Prefix, PoolId)| {
-            let first = store.pool(*child).blocks.first();
-            first.is_some_and(|first| first.cidr == *block)
-        };
-        let children = blocks.filter(is_first).take(room);
-        let children: Vec<_> = children.map(|(_, child)| (*child, Some(index))).collect();
-        order.extend(children);
-        index = index.saturating_add(1);
-    }
-    // Attach the nodes to their parents from last to first, so that each node already has all of its children.
-    let mut nodes: Vec<TreeNode> = order
-        .iter()
-        .map(|(id, _)| pool_tree_node(store, *id))
-        .collect();
-    while nodes.len() > 1
-        && let Some(mut node) = nodes.pop()
-    {
-        node.children.reverse();
-        let parent = order.get(nodes.len()).and_then(|(_, parent)| *parent);
-        if let Some(parent) = parent.and_then(|parent| nodes.get_mut(parent)) {
-            parent.children.push(node);
+impl State {
+    /// A pool with its descendants, truncated to the 1,000 pools nearest to the root. `children_total` has each pool's
+    /// full count.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`Rejection::PoolNotFound`].
+    pub fn tree(&self, tenant: &Name, pool: &Name) -> Result<TreeNode, Rejection> {
+        let store = &self.store;
+        let top = pool_by_name_or_full_alias(store, tenant, pool)?;
+        let owner = store.pool(top).tenant;
+        // List the pools breadth first, each with the index of its parent, which comes earlier in the list.
+        let mut order: Vec<(PoolId, Option<usize>)> = Vec::from([(top, None)]);
+        let mut index = 0_usize;
+        while let Some((id, _)) = order.get(index) {
+            let room = TREE_POOLS_MAX.saturating_sub(order.len());
+            // Leave out the children of another tenant's pool, because its contents are private.
+            let seen = store.pool(*id).tenant == owner;
+            let room = if seen { room } else { 0 };
+            let blocks = store.pool_index(*id).usage.children.iter();
+            let is_first = |(block, child): &&(Prefix, PoolId)| {
+                let first = store.pool(*child).blocks.first();
+                first.is_some_and(|first| first.cidr == *block)
+            };
+            let children = blocks.filter(is_first).take(room);
+            let children: Vec<_> = children.map(|(_, child)| (*child, Some(index))).collect();
+            order.extend(children);
+            index = index.saturating_add(1);
         }
+        // Attach the nodes to their parents from last to first, so that each node already has all of its children.
+        let mut nodes: Vec<TreeNode> = order
+            .iter()
+            .map(|(id, _)| pool_tree_node(store, *id))
+            .collect();
+        while nodes.len() > 1
+            && let Some(mut node) = nodes.pop()
+        {
+            node.children.reverse();
+            let parent = order.get(nodes.len()).and_then(|(_, parent)| *parent);
+            if let Some(parent) = parent.and_then(|parent| nodes.get_mut(parent)) {
+                parent.children.push(node);
+            }
+        }
+        let mut node = nodes.pop().expect("a tree has its root");
+        node.children.reverse();
+        Ok(node)
     }
-    let mut node = nodes.pop().expect("a tree has its root");
-    node.children.reverse();
-    Ok(node)
 }
 
 fn pool_tree_node(store: &Store, id: PoolId) -> TreeNode {

@@ -1,6 +1,6 @@
 //! Inserts and removes class records.
 
-use crate::record::{Class, ClassId, table};
+use crate::record::{Class, ClassId};
 
 use super::journal::UndoEntry;
 use super::txn::Txn;
@@ -13,20 +13,13 @@ impl Txn<'_> {
             .classes
             .class_add(id, &class)
             .expect("the change was validated");
-        self.store
-            .add_to_digest_and_memory(table::CLASSES_TABLE_ID, u64::from(id), &class);
-        self.store
-            .tables
-            .classes
-            .insert_at(id, class, self.store.epoch);
+        self.store.insert_record(id, class);
         self.store.record_undo(UndoEntry::ClassInserted(id));
     }
 
     pub(crate) fn class_remove(&mut self, id: ClassId) {
-        let class = self.store.tables.classes.remove(id, self.store.epoch);
+        let class: Class = self.store.remove_record(id);
         self.store.index.classes.class_remove(&class);
-        self.store
-            .subtract_from_digest_and_memory(table::CLASSES_TABLE_ID, u64::from(id), &class);
         self.store.record_undo(UndoEntry::ClassRemoved(id, class));
     }
 }

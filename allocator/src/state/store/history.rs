@@ -93,8 +93,7 @@ impl Txn<'_> {
 impl Store {
     pub(super) fn text_insert_at(&mut self, slot: u32, text: Arc<str>) {
         self.interner.add(&self.tables, slot, &text);
-        self.add_to_digest_and_memory(table::STRINGS_TABLE_ID, u64::from(slot), &text);
-        self.tables.strings.insert_at(slot, text, self.epoch);
+        self.insert_record(slot, text);
     }
 
     pub(super) fn release_text_reference(&mut self, id: InternedStringId) {
@@ -102,9 +101,8 @@ impl Store {
             return;
         }
         let slot = id.map_or(0, |number| number.get().saturating_sub(1));
-        let text = self.tables.strings.remove(slot, self.epoch);
+        let text: Arc<str> = self.remove_record(slot);
         self.interner.remove(slot, &text);
-        self.subtract_from_digest_and_memory(table::STRINGS_TABLE_ID, u64::from(slot), &text);
         self.record_undo(UndoEntry::TextRemoved(slot, text));
     }
 

@@ -21,6 +21,7 @@ pub(super) mod pool_limit;
 mod records;
 mod redate;
 mod replaced;
+mod slabs;
 mod status;
 pub(super) mod suspects;
 mod swap;
@@ -42,6 +43,12 @@ use journal::UndoEntry;
 use memory::MemoryCounts;
 use oversize::Oversize;
 use tables::Tables;
+
+/// The replicated state of the allocator.
+#[derive(Debug)]
+pub struct State {
+    pub(super) store: Store,
+}
 
 /// The records of the state, and everything that is derived from them.
 #[derive(Debug)]

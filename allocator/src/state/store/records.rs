@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::mem::take;
 
-use crate::record::{Allocation, AllocationId, Pool, PoolId, Tenant, TenantId, table};
+use crate::record::{Allocation, AllocationId, Pool, PoolId, Tenant, TenantId};
 use crate::types::{Address, Name};
 
 use super::Store;
@@ -21,10 +21,8 @@ impl Txn<'_> {
 
     pub(crate) fn tenant_remove(&mut self, id: TenantId) {
         self.store.access_lost = self.store.access_lost.saturating_add(1);
-        let tenant = self.store.tables.tenants.remove(id, self.store.epoch);
+        let tenant: Tenant = self.store.remove_record(id);
         self.store.index.tenant_remove(id, &tenant);
-        self.store
-            .subtract_from_digest_and_memory(table::TENANTS_TABLE_ID, u64::from(id), &tenant);
         let text = tenant.text;
         self.store.record_undo(UndoEntry::TenantRemoved(id, tenant));
         self.store.release_text_reference(text);
@@ -39,10 +37,8 @@ impl Txn<'_> {
 
     pub(crate) fn pool_remove(&mut self, id: PoolId) {
         self.remove_pool_status(id);
-        let pool = self.store.tables.pools.remove(id, self.store.epoch);
+        let pool: Pool = self.store.remove_record(id);
         self.store.index.pool_remove(&self.store.tables, id, &pool);
-        self.store
-            .subtract_from_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &pool);
         let text = pool.text;
         self.keep_replaced_pool(id, &pool);
         self.store.record_undo(UndoEntry::PoolRemoved(id, pool));
@@ -63,11 +59,7 @@ impl Txn<'_> {
             self.store.tables.pool(id),
             &pool,
         );
-        self.store
-            .add_to_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &pool);
-        let before = self.store.tables.pools.replace(id, pool, self.store.epoch);
-        self.store
-            .subtract_from_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &before);
+        let before = self.store.replace_record(id, pool);
         self.keep_replaced_pool(id, &before);
         self.store.record_undo(UndoEntry::PoolReplaced(id, before));
     }
@@ -95,15 +87,7 @@ impl Txn<'_> {
 
     /// Replaces a tenant with its edited version, which has the same name.
     pub(crate) fn tenant_replace(&mut self, id: TenantId, tenant: Tenant) {
-        self.store
-            .add_to_digest_and_memory(table::TENANTS_TABLE_ID, u64::from(id), &tenant);
-        let before = self
-            .store
-            .tables
-            .tenants
-            .replace(id, tenant, self.store.epoch);
-        self.store
-            .subtract_from_digest_and_memory(table::TENANTS_TABLE_ID, u64::from(id), &before);
+        let before = self.store.replace_record(id, tenant);
         self.store
             .record_undo(UndoEntry::TenantReplaced(id, before));
     }
@@ -124,15 +108,10 @@ impl Txn<'_> {
     }
 
     pub(crate) fn allocation_remove(&mut self, id: AllocationId) {
-        let allocation = self.store.tables.allocations.remove(id, self.store.epoch);
+        let allocation: Allocation = self.store.remove_record(id);
         self.store
             .index
             .allocation_remove(&self.store.tables, id, &allocation);
-        self.store.subtract_from_digest_and_memory(
-            table::ALLOCATIONS_TABLE_ID,
-            u64::from(id),
-            &allocation,
-        );
         if allocation.is_pool_reservation() {
             self.keep_removed_reservation(&allocation);
         }
@@ -148,21 +127,7 @@ impl Txn<'_> {
         let same = (before.block, before.pool) == (allocation.block, allocation.pool);
         assert!(same, "an allocation keeps its block and pool");
         self.store.index.allocation_change_begin(id, before);
-        self.store.add_to_digest_and_memory(
-            table::ALLOCATIONS_TABLE_ID,
-            u64::from(id),
-            &allocation,
-        );
-        let before = self
-            .store
-            .tables
-            .allocations
-            .replace(id, allocation, self.store.epoch);
-        self.store.subtract_from_digest_and_memory(
-            table::ALLOCATIONS_TABLE_ID,
-            u64::from(id),
-            &before,
-        );
+        let before = self.store.replace_record(id, allocation);
         self.store
             .index
             .allocation_change_end(&self.store.tables, id, &before);
@@ -178,8 +143,7 @@ impl Store {
         self.index
             .tenant_add(&self.tables, id, &tenant)
             .expect("the change was validated");
-        self.add_to_digest_and_memory(table::TENANTS_TABLE_ID, u64::from(id), &tenant);
-        self.tables.tenants.insert_at(id, tenant, self.epoch);
+        self.insert_record(id, tenant);
     }
 
     pub(super) fn pool_insert_at(&mut self, id: PoolId, pool: Pool) {
@@ -187,17 +151,13 @@ impl Store {
         self.index
             .pool_add(&self.tables, id, &pool)
             .expect("the change was validated");
-        self.add_to_digest_and_memory(table::POOLS_TABLE_ID, u64::from(id), &pool);
-        self.tables.pools.insert_at(id, pool, self.epoch);
+        self.insert_record(id, pool);
     }
 
     pub(super) fn allocation_insert_at(&mut self, id: AllocationId, allocation: Allocation) {
         self.index
             .allocation_add(&self.tables, id, &allocation)
             .expect("the block was checked to be free");
-        self.add_to_digest_and_memory(table::ALLOCATIONS_TABLE_ID, u64::from(id), &allocation);
-        self.tables
-            .allocations
-            .insert_at(id, allocation, self.epoch);
+        self.insert_record(id, allocation);
     }
 }

@@ -4,9 +4,7 @@
 
 use alloc::vec::Vec;
 
-use crate::record::{
-    ReconcileScopeId, ReconcileScopeRecord, SuspectId, SuspectedOrphan, TenantId, table,
-};
+use crate::record::{ReconcileScopeId, ReconcileScopeRecord, SuspectId, SuspectedOrphan, TenantId};
 
 use super::Store;
 use super::journal::{SuspectUndo, UndoEntry};
@@ -42,16 +40,11 @@ impl Txn<'_> {
     }
 
     pub(crate) fn suspect_remove(&mut self, id: SuspectId) {
-        let suspect = self.store.tables.suspects.remove(id, self.store.epoch);
+        let suspect: SuspectedOrphan = self.store.remove_record(id);
         self.store
             .index
             .suspects
             .suspect_remove(&self.store.tables, id, &suspect);
-        self.store.subtract_from_digest_and_memory(
-            table::SUSPECTS_TABLE_ID,
-            u64::from(id),
-            &suspect,
-        );
         self.store
             .record_undo(UndoEntry::Suspects(SuspectUndo::Removed(id, suspect)));
     }
@@ -63,18 +56,7 @@ impl Txn<'_> {
             (before.scope, &before.holder) == (suspect.scope, &suspect.holder)
         };
         assert!(same, "a suspect keeps its scope and holder");
-        self.store
-            .add_to_digest_and_memory(table::SUSPECTS_TABLE_ID, u64::from(id), &suspect);
-        let before = self
-            .store
-            .tables
-            .suspects
-            .replace(id, suspect, self.store.epoch);
-        self.store.subtract_from_digest_and_memory(
-            table::SUSPECTS_TABLE_ID,
-            u64::from(id),
-            &before,
-        );
+        let before = self.store.replace_record(id, suspect);
         self.store
             .record_undo(UndoEntry::Suspects(SuspectUndo::Replaced(id, before)));
     }
@@ -120,14 +102,12 @@ impl Store {
             .suspects
             .scope_add(&self.tables, id, &scope)
             .expect("the change was validated");
-        self.add_to_digest_and_memory(table::SCOPES_TABLE_ID, u64::from(id), &scope);
-        self.tables.scopes.insert_at(id, scope, self.epoch);
+        self.insert_record(id, scope);
     }
 
     fn scope_remove(&mut self, id: ReconcileScopeId) -> ReconcileScopeRecord {
-        let scope = self.tables.scopes.remove(id, self.epoch);
+        let scope: ReconcileScopeRecord = self.remove_record(id);
         self.index.suspects.scope_remove(id, &scope);
-        self.subtract_from_digest_and_memory(table::SCOPES_TABLE_ID, u64::from(id), &scope);
         self.record_undo(UndoEntry::Suspects(SuspectUndo::ScopeRemoved(
             id,
             scope.clone(),
@@ -140,7 +120,6 @@ impl Store {
             .suspects
             .suspect_add(&self.tables, id, &suspect)
             .expect("the change was validated");
-        self.add_to_digest_and_memory(table::SUSPECTS_TABLE_ID, u64::from(id), &suspect);
-        self.tables.suspects.insert_at(id, suspect, self.epoch);
+        self.insert_record(id, suspect);
     }
 }

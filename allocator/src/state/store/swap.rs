@@ -6,7 +6,7 @@
 
 use alloc::vec::Vec;
 
-use crate::record::{InternedStringId, table};
+use crate::record::InternedStringId;
 
 use super::journal::UndoEntry;
 use super::tables::RecordSwap;
@@ -24,41 +24,15 @@ impl Txn<'_> {
         for (id, pool) in &mut swap.pools {
             if let Some(after) = pool {
                 self.store.interner.add_reference(after.text);
-                self.store
-                    .add_to_digest_and_memory(table::POOLS_TABLE_ID, u64::from(*id), after);
             }
-            *pool = self
-                .store
-                .tables
-                .pools
-                .set_or_vacate(*id, pool.take(), self.store.epoch);
+            *pool = self.store.exchange_record(*id, pool.take());
             if let Some(before) = pool {
-                self.store.subtract_from_digest_and_memory(
-                    table::POOLS_TABLE_ID,
-                    u64::from(*id),
-                    before,
-                );
                 self.keep_replaced_pool(*id, before);
                 unused.push(before.text);
             }
         }
         for (id, allocation) in &mut swap.allocations {
-            if let Some(after) = allocation {
-                self.store.add_to_digest_and_memory(
-                    table::ALLOCATIONS_TABLE_ID,
-                    u64::from(*id),
-                    after,
-                );
-            }
-            let allocations = &mut self.store.tables.allocations;
-            *allocation = allocations.set_or_vacate(*id, allocation.take(), self.store.epoch);
-            if let Some(before) = allocation {
-                self.store.subtract_from_digest_and_memory(
-                    table::ALLOCATIONS_TABLE_ID,
-                    u64::from(*id),
-                    before,
-                );
-            }
+            *allocation = self.store.exchange_record(*id, allocation.take());
         }
         self.store
             .index

@@ -6,6 +6,7 @@ use super::*;
 fn assert_claims_nest_by_scope(harness: &StateHarness) {
     let claims = harness
         .state
+        .lists()
         .claims(&name(TENANT), &ClaimFilter::default(), None, 1_000);
     let claims = claims.unwrap().items;
     for (position, one) in claims.iter().enumerate() {

@@ -64,7 +64,10 @@ fn releasing_a_range_deletes_its_pools_only_when_nothing_is_in_them() {
     assert_eq!(harness.pool_count(), 1);
     let again = harness.ok(release_request("red", Some(red.generation)));
     assert_matches!(again, Outcome::ClaimAlreadyReleased(_));
-    let history = harness.state.history(&HistoryFilter::default(), None, 100);
+    let history = harness
+        .state
+        .lists()
+        .history(&HistoryFilter::default(), None, 100);
     let of_claims = history
         .items
         .iter()

@@ -450,6 +450,7 @@ impl ModelComparison {
         let page = self
             .harness
             .state
+            .lists()
             .claims(&name(TENANT), &ClaimFilter::default(), None, 1_000)
             .unwrap();
         let mut expected: Vec<(String, Prefix)> = self

@@ -349,10 +349,11 @@ impl PlanSimulation {
     }
 
     fn networks(&self) -> NetworksByHost {
-        let claims = self
-            .harness
-            .state
-            .claims(&name(TENANT), &ClaimFilter::default(), None, 100);
+        let claims =
+            self.harness
+                .state
+                .lists()
+                .claims(&name(TENANT), &ClaimFilter::default(), None, 100);
         let claims = claims.unwrap().items.into_iter();
         claims
             .map(|view| (view.spec.name, (view.subnet, view.gateway)))
@@ -361,10 +362,11 @@ impl PlanSimulation {
 
     /// The allocator's state in the terms of the model.
     fn observed_plan(&self) -> PlanModel {
-        let pools = self
-            .harness
-            .state
-            .pools(&name(TENANT), &PoolFilter::default(), None, 1_000);
+        let pools =
+            self.harness
+                .state
+                .lists()
+                .pools(&name(TENANT), &PoolFilter::default(), None, 1_000);
         let pools = pools.unwrap().items.into_iter().map(|view| {
             let aliases = view.spec.aliases.iter().map(|alias| {
                 let addresses = alias.cidrs.iter().flat_map(|cidr| split_block(*cidr, 32));

@@ -27,7 +27,7 @@ pub(super) fn claim_history(harness: &StateHarness, claim: &str) -> Vec<HoldingV
         claim: Some(name(claim)),
         ..HistoryFilter::default()
     };
-    harness.state.history(&filter, None, 100).items
+    harness.state.lists().history(&filter, None, 100).items
 }
 
 #[test]

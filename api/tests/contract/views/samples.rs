@@ -217,7 +217,7 @@ pub(crate) fn sample_claim() -> ClaimView {
         origin: None,
         moved: None,
         taken_in: None,
-        vlan: None,
+        vlan: Some(7),
     }
 }
 

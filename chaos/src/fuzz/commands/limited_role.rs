@@ -192,7 +192,10 @@ fn describe_outside(state: &State, listing: &Listing, listed: &BTreeSet<Name>) -
             let claims =
                 claims.filter(|it| (&it.pool_tenant, &it.pool) == (&spec.tenant, &spec.name));
             lines.extend(claims.map(|it| format!("{it:?}")));
-            let all = state.allocations(&spec.tenant, &AllocationFilter::default(), None, 1_000);
+            let all =
+                state
+                    .lists()
+                    .allocations(&spec.tenant, &AllocationFilter::default(), None, 1_000);
             let all = all.into_iter().flat_map(|page| page.items);
             let own = all.filter(|it| (&it.tenant, &it.pool) == (&spec.tenant, &spec.name));
             lines.extend(own.map(|it| format!("{} {} {}", spec.name, it.cidr, it.generation)));

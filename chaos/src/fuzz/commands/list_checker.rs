@@ -309,8 +309,16 @@ impl Lists<'_> {
             ..PoolFilter::default()
         };
         self.read(
-            |tenant, after| self.state.pools(tenant, &filter, after, PAGE_ITEM_COUNT),
-            |after| self.state.pools_everywhere(&filter, after, PAGE_ITEM_COUNT),
+            |tenant, after| {
+                self.state
+                    .lists()
+                    .pools(tenant, &filter, after, PAGE_ITEM_COUNT)
+            },
+            |after| {
+                self.state
+                    .lists()
+                    .pools_everywhere(&filter, after, PAGE_ITEM_COUNT)
+            },
         )
     }
 
@@ -324,9 +332,14 @@ impl Lists<'_> {
             ..ClaimFilter::default()
         };
         self.read(
-            |tenant, after| self.state.claims(tenant, &filter, after, PAGE_ITEM_COUNT),
+            |tenant, after| {
+                self.state
+                    .lists()
+                    .claims(tenant, &filter, after, PAGE_ITEM_COUNT)
+            },
             |after| {
                 self.state
+                    .lists()
                     .claims_everywhere(&filter, after, PAGE_ITEM_COUNT)
             },
         )
@@ -343,10 +356,12 @@ impl Lists<'_> {
         self.read(
             |tenant, after| {
                 self.state
+                    .lists()
                     .allocations(tenant, &filter, after, PAGE_ITEM_COUNT)
             },
             |after| {
                 self.state
+                    .lists()
                     .allocations_everywhere(&filter, after, PAGE_ITEM_COUNT)
             },
         )
@@ -362,7 +377,7 @@ impl Lists<'_> {
             claim: probe.and_then(Probe::claim),
             ..HistoryFilter::default()
         };
-        all_pages(|after| self.state.history(&filter, after, PAGE_ITEM_COUNT))
+        all_pages(|after| self.state.lists().history(&filter, after, PAGE_ITEM_COUNT))
     }
 
     /// All items of the tenant's list, or of the list of all tenants.

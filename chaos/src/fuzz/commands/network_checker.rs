@@ -32,7 +32,10 @@ impl Listing {
         let mut listing = Self::default();
         for tenant in [OWNER_TENANT, GUEST_TENANT] {
             listing.pools.extend(list_tenant_pools(state, tenant));
-            let claims = state.claims(&parse_name(tenant), &ClaimFilter::default(), None, 100);
+            let claims =
+                state
+                    .lists()
+                    .claims(&parse_name(tenant), &ClaimFilter::default(), None, 100);
             listing
                 .claims
                 .extend(claims.into_iter().flat_map(|page| page.items));

@@ -150,7 +150,9 @@ fn random_reclaim_command(choices: &mut FuzzChoices<'_>, state: &State) -> Comma
     } else {
         OWNER_TENANT
     });
-    let all = state.allocations(&tenant, &AllocationFilter::default(), None, 1_000);
+    let all = state
+        .lists()
+        .allocations(&tenant, &AllocationFilter::default(), None, 1_000);
     let mut kept = all.map_or_default(|page| page.items);
     kept.retain(|it| {
         it.phase == Phase::Released

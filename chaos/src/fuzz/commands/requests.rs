@@ -80,7 +80,9 @@ pub(super) fn next_random_request(
         .one_of(if is_foreign { &others } else { &pools })
         .cloned();
     let pool = choices.one_of(&pools).cloned();
-    let claims = state.claims(&parse_name(tenant), &ClaimFilter::default(), None, 100);
+    let claims = state
+        .lists()
+        .claims(&parse_name(tenant), &ClaimFilter::default(), None, 100);
     let claim = claims
         .ok()
         .and_then(|page| choices.one_of(&page.items).cloned());
@@ -156,7 +158,7 @@ pub(super) fn parse_name(text: &str) -> Name {
 /// All pages, since a page also ends at a number of bytes.
 pub(super) fn list_tenant_pools(state: &State, tenant: &str) -> Vec<PoolView> {
     let (tenant, filter) = (parse_name(tenant), PoolFilter::default());
-    let read = |after: Option<&Name>| state.pools(&tenant, &filter, after, 100).ok();
+    let read = |after: Option<&Name>| state.lists().pools(&tenant, &filter, after, 100).ok();
     let pages = std::iter::successors(read(None), |page| read(Some(page.next.as_ref()?)));
     pages.flat_map(|page| page.items).collect()
 }

@@ -176,8 +176,11 @@ fn describe(state: &State) -> Vec<String> {
             )
         )
     });
-    let pages = [OWNER_TENANT, GUEST_TENANT]
-        .map(|it| state.allocations(&parse_name(it), &AllocationFilter::default(), None, 1_000));
+    let pages = [OWNER_TENANT, GUEST_TENANT].map(|it| {
+        state
+            .lists()
+            .allocations(&parse_name(it), &AllocationFilter::default(), None, 1_000)
+    });
     // An edit joins the pieces of a reservation. The capacities count them.
     let held = pages
         .into_iter()

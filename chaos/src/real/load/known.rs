@@ -2,7 +2,8 @@
 //! claim.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::history::{ClientOp, Reply};
 
@@ -61,6 +62,6 @@ impl KnownGenerations {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, VecDeque<u64>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -41,7 +41,7 @@ impl SimClient {
         );
         let filter = PoolFilter::default();
         let applied = self.replica.applied();
-        let page = applied.read(|state| state.pools(&tenant, &filter, None, 1_000));
+        let page = applied.read(|state| state.lists().pools(&tenant, &filter, None, 1_000));
         let mut pools = page.map_or_default(|page| page.items);
         pools.retain(|pool| pool_cidrs(pool).any(|cidr| cidr.overlaps(shared)));
         let (Some(pool), Some(other)) = (

@@ -294,6 +294,7 @@ impl World {
     fn all_blocks(&self) -> Vec<AllocationView> {
         let filter = AllocationFilter::default();
         self.state
+            .lists()
             .allocations_everywhere(&filter, None, 2_000)
             .items
     }
@@ -351,13 +352,16 @@ impl World {
             phase,
             ..ClaimFilter::default()
         });
-        let pages = filters.map(|it| self.state.claims_everywhere(&it, None, 2_000));
+        let pages = filters.map(|it| self.state.lists().claims_everywhere(&it, None, 2_000));
         pages.into_iter().flat_map(|page| page.items).collect()
     }
 
     fn all_pools(&self) -> Vec<PoolView> {
         let filter = PoolFilter::default();
-        self.state.pools_everywhere(&filter, None, 2_000).items
+        self.state
+            .lists()
+            .pools_everywhere(&filter, None, 2_000)
+            .items
     }
 
     fn whole_list(&self, list: &ListChoice) -> BTreeSet<Row> {

@@ -125,6 +125,7 @@ impl History {
     pub(super) fn claims(&self) -> Vec<ClaimView> {
         let pages = tenants().filter_map(|it| {
             self.state
+                .lists()
                 .claims(&it, &ClaimFilter::default(), None, 1_000)
                 .ok()
         });
@@ -134,6 +135,7 @@ impl History {
     pub(super) fn pools(&self) -> Vec<PoolView> {
         let pages = tenants().filter_map(|it| {
             self.state
+                .lists()
                 .pools(&it, &PoolFilter::default(), None, 1_000)
                 .ok()
         });

@@ -144,10 +144,10 @@ fn without_unrecorded_fields(history: &History, read: &Read, past: &LookupView) 
 }
 
 fn all_holdings(state: &State, filter: &HistoryFilter) -> Vec<HoldingView> {
-    let mut page = state.history(filter, None, 100);
+    let mut page = state.lists().history(filter, None, 100);
     let mut all = std::mem::take(&mut page.items);
     while let Some(after) = page.next {
-        page = state.history(filter, Some(&after), 100);
+        page = state.lists().history(filter, Some(&after), 100);
         all.append(&mut page.items);
     }
     all

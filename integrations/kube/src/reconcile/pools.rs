@@ -1,6 +1,6 @@
 //! Reads the pools of a controller and the state of a recovery, which also show whether its claims may have changed.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use api::node_cidrs::node_cidr_cluster;
 use api::problem::Code;
 use api::scalar::Time;
@@ -34,10 +34,6 @@ impl PoolRecords {
         let recovery = client.tenant_recovery_show(tenant).await;
         let recovery =
             recovery.with_context(|| format!("cannot read tenant {tenant} from ipamd"))?;
-        ensure!(
-            recovery.body.roll_call.is_some(),
-            "ipamd is too old for this controller: upgrade it, and run `ipamctl cluster upgrade`"
-        );
         let (mut found, mut missing) = (Vec::new(), Vec::new());
         for name in names {
             let pool = read_pool(ipamd, name).await;

@@ -1,13 +1,10 @@
 //! Decides whether a request may reach its handler.
 
-use std::sync::Arc;
-
 use api::problem::{Code, Problem};
 use api::routes::Needs;
 use hyper::HeaderMap;
 use ipam_types::access::{Grant, Permission, PresentedCredential};
 
-use super::authenticate::bearer_token;
 use super::authorization::hidden_tenant_problem;
 use super::{
     AccessControl, AccessRequest, CallerIdentity, ConnectionCredentials, RequestAuthorization,

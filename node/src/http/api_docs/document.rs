@@ -23,9 +23,10 @@ pub(super) fn referenced_name(schema: &Value) -> Option<&str> {
         .strip_prefix("#/components/schemas/")
 }
 
-/// The schema to which a `$ref` points, or the given schema if it is no reference.
-pub(super) fn resolve<'a>(document: &'a Value, schema: &'a Value) -> &'a Value {
-    referenced_name(schema).map_or(schema, |name| &document["components"]["schemas"][name])
+/// The part of the document to which a `$ref` points, or the given part if it is no reference.
+pub(super) fn resolve<'a>(document: &'a Value, part: &'a Value) -> &'a Value {
+    let pointer = text(&part["$ref"]).strip_prefix('#');
+    pointer.and_then(|it| document.pointer(it)).unwrap_or(part)
 }
 
 /// Concatenates the parts that were rendered from a list.

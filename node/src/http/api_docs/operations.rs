@@ -80,7 +80,9 @@ fn render_operation(
     let operation = route.operation;
     let id = text(&operation["operationId"]);
     let parameters = join(PARAMETER_PLACES.into_iter().map(|(place, heading)| {
-        let here = items(&operation["parameters"]).filter(|parameter| parameter["in"] == place);
+        let here = items(&operation["parameters"])
+            .map(|it| resolve(document, it))
+            .filter(|parameter| parameter["in"] == place);
         let fields: Vec<Field<'_>> = here
             .map(|parameter| Field {
                 name: text(&parameter["name"]),
@@ -130,7 +132,7 @@ fn render_responses(
 ) -> String {
     let (mut statuses, mut body) = (Vec::new(), None);
     for (status, response) in members(&operation["responses"]) {
-        for (media_type, content) in members(&response["content"]) {
+        for (media_type, content) in members(&resolve(document, response)["content"]) {
             if media_type != api::problem::MEDIA_TYPE {
                 statuses.push(format!(
                     "<p><b>{status}</b> {}</p>\n",

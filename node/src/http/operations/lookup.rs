@@ -82,7 +82,7 @@ fn spaces_containing_address(
     };
     let (mut spaces, mut after) = (Vec::new(), None);
     loop {
-        let page = state.pools(
+        let page = state.lists().pools(
             tenant,
             &filter,
             after.as_ref(),

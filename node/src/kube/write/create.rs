@@ -1,6 +1,5 @@
 //! The verb create, and the checks of a claim's name against retained blocks and other namespaces.
 
-use allocator::State;
 use api::kube::metadata::{self, ClaimIdentity};
 use api::kube::saved::Saved;
 use api::kube::{Status, Subject, ip_allocation, schema};
@@ -8,7 +7,7 @@ use api::problem::Code;
 use axum::response::Response;
 use hyper::{Method, StatusCode};
 use ipam_types::answer::Outcome;
-use ipam_types::command::{ClaimSpec, Command, Manager, PoolSpec};
+use ipam_types::command::{ClaimSpec, Command, Manager};
 use ipam_types::manager_keys;
 use ipam_types::view::ClaimView;
 use serde_json::Value;

@@ -1,8 +1,8 @@
 //! Benchmark of failover time: how long claims are unavailable after the leader is killed.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -10,6 +10,7 @@ use cluster_tests::TestCluster;
 use cluster_tests::http::Connection;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::wait;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -150,6 +151,6 @@ fn longest_gap(answers: &[Instant], killed: Instant) -> Option<Duration> {
     times.windows(2).map(|pair| pair[1] - pair[0]).max()
 }
 
-fn lock_timestamps(answers: &ResponseTimestamps) -> std::sync::MutexGuard<'_, Vec<Instant>> {
-    answers.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock_timestamps(answers: &ResponseTimestamps) -> MutexGuard<'_, Vec<Instant>> {
+    answers.lock()
 }

@@ -2,8 +2,6 @@
 
 use api::problem::Code;
 use api::requests::{Batch, ClassCreate, PoolCreate};
-use api::views::Pool;
-use client::Answer;
 use ctl_core::failure::CliError;
 use ctl_core::pool_notes::next_hop_warning;
 

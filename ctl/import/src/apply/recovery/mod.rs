@@ -242,8 +242,7 @@ async fn inherit_claim_fields(
         inherited.0.append(&mut stated.0);
         *stated = inherited;
     }
-    // Inherit `manager` only if neither the claim's name nor a label or annotation declares the manager, because the
-    // field needs state version 6.
+    // Inherit `manager` only if neither the claim's name nor a label or annotation declares the manager.
     let declared = declared_claim_manager(
         name.as_str(),
         |key| claim.labels.0.contains_key(key),

@@ -40,8 +40,7 @@ pub(in crate::commands) async fn require_pool_may_open(
     trial.pool_edit(tenant, name, &patch, None).await?;
     let tail = recovery.tail;
     let marked_time = tail.as_ref().and_then(|it| it.complete_until);
-    // In a dry run or without a terminal, assume the answer `no`, because scripts written for 0.6.0 do not pass
-    // `--kept-serving`.
+    // In a dry run or without a terminal, assume the answer `no`, because nobody can be asked.
     let is_unasked = dry_run.dry_run || !io::stdin().is_terminal();
     let answer = kept_serving.or(is_unasked.then_some(KeptServing::No));
     let complete_until = marked_time.unwrap_or(restore.backup_at);

@@ -12,10 +12,10 @@ from conftest import ROOT, Tenant
 
 
 class Ansible:
-    def __init__(self, tenant, directory, checkout=ROOT):
+    def __init__(self, tenant, directory):
         self.directory = directory
         (directory / "ansible_collections/ipamd").mkdir(parents=True)
-        (directory / "ansible_collections/ipamd/ipam").symlink_to(checkout / "integrations/ansible")
+        (directory / "ansible_collections/ipamd/ipam").symlink_to(ROOT / "integrations/ansible")
         settings = {"ANSIBLE_COLLECTIONS_PATH": str(directory), "ANSIBLE_PIPELINING": "1"}
         self.environment = tenant.environment | settings
 

@@ -2,7 +2,6 @@
 
 import importlib
 import json
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -35,18 +34,11 @@ def test_terraform_stores_one_notation_and_repairs_drift(tofu: Workspace, tenant
     tofu.assert_settled()
 
 
-@pytest.mark.long
-def test_terraform_keeps_labels_of_0_3_0_and_moves_them_in_place(tofu: Workspace, tenant: Tenant) -> None:
-    current = (tofu.directory / "cli.tfrc").read_text()
-    released = subprocess.run([ROOT / ".ci/released", "0.3.0"], check=True, stdout=subprocess.PIPE, text=True)
-    tofu.use_provider(released.stdout.strip())
-    others = claim("plain"), claim("odd", labels={"mac": "unknown"})
-    tofu.apply(claim("web", labels=AS_LABELS), *others)
-    (tofu.directory / "cli.tfrc").write_text(current)
-    tofu.assert_settled()
-    for attributes, stored in (WRITTEN, STORED), ({"labels": STORED}, STORED):
-        assert tofu.apply(claim("web", **attributes), *others) == {"web": "update"}
-        assert labels(tenant) == stored
+def test_terraform_moves_labels_to_their_attributes_in_place(tofu: Workspace, tenant: Tenant) -> None:
+    tofu.apply(claim("web", labels=AS_LABELS))
+    for attributes in WRITTEN, {"labels": STORED}:
+        assert tofu.apply(claim("web", **attributes)) == {"web": "update"}
+        assert labels(tenant) == STORED
         tofu.assert_settled()
 
 

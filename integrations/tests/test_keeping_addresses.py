@@ -211,27 +211,3 @@ def test_a_plan_after_a_handover_makes_one_statement(tofu, tenant):
     assert output.count("Error:") == 1 and "taken over" not in output and "deleted" not in output
     tofu.apply()
     assert list(tenant.claims()) == ["web"]
-
-
-@pytest.mark.long
-def test_a_state_of_0_3_0_plans_no_change(tofu, tenant):
-    tofu.provider["token_file"] = str(tenant.cluster.secrets / "admin.token")
-    tenant.request("POST", "pools", {"name": "old", "cidrs": ["10.7.0.0/24"], "labels": {"site": "a"}})
-    current = (tofu.directory / "cli.tfrc").read_text()
-    tofu.use_provider(
-        subprocess.run([ROOT / ".ci/released", "0.3.0"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
-    )
-    tofu.apply(
-        block("tenant", "made", name=f"{tenant.name}-made", quota={"claims": 5}),
-        block("pool", "office", **OFFICE, exclude=["10.90.0.99"], dns={"nameservers": ["10.90.0.53"]}),
-        block("pool", "rack", name="rack", parent="lan", prefix_length=24),
-        DB,
-        claim("generated", BEFORE_DESTROY, name=None, name_prefix="vm-"),
-        claim("selected", pool=None, pool_selector={"match_labels": {"site": "a"}}),
-        claim("aliased", pool="old", cidr="10.7.0.7/32"),
-    )
-    tenant.request("POST", "pools/old/rename", {"name": "new"})
-    tofu.run("apply")
-    assert "adopt_existing" not in tofu.run("providers schema", "-json")
-    (tofu.directory / "cli.tfrc").write_text(current)
-    tofu.assert_settled()

@@ -1,17 +1,14 @@
-"""VLANs with OpenTofu and Ansible, also with the provider and the collection of 0.5.0, which know only the label."""
+"""VLANs with OpenTofu and Ansible."""
 
 import json
-import shutil
-import subprocess
 from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import ROOT, Tenant
+from conftest import Tenant
 from test_ansible import Ansible
 from workspace import Workspace, block, claim
 
-COMMIT_OF_0_5_0 = "45e035100d6ab091bd8be7a8e19075df8d989882"
 SITE = {"name": "site", "cidrs": ["10.1.0.0/16"], "vlan_domain": "berlin", "vlan_ranges": ["100-199"]}
 # The parent of each pool. Only `site` has a domain.
 LABELLED = {"field-inside": "site", "label-inside": "site", "field-outside": "lan", "label-outside": "lan"}
@@ -135,14 +132,9 @@ def assert_labelled(tenant: Tenant, first: int | None) -> None:
 
 
 @pytest.mark.usefixtures("site")
-@pytest.mark.parametrize("provider", ["released", "upgraded"])
-def test_a_provider_changes_and_removes_the_label_without_drift(tofu: Workspace, tenant: Tenant, provider: str) -> None:
-    tofu.use_provider(subprocess.check_output([ROOT / ".ci/released", "0.5.0"], text=True).strip())
+def test_a_provider_changes_and_removes_the_label_without_drift(tofu: Workspace, tenant: Tenant) -> None:
     tofu.apply(*(subnet(**pool) for pool in labelled(10)))
     copy_labels_to_fields(tenant)
-    if provider == "upgraded":
-        tofu.use_provider(Path(str(shutil.which("terraform-provider-ipamd"))).parent)
-        tofu.run("plan", "-detailed-exitcode", "-refresh=false")
     tofu.assert_settled()
     for first in 20, None:
         assert tofu.apply(*(subnet(**pool) for pool in labelled(first))) == dict.fromkeys(LABELLED, "update")
@@ -151,12 +143,8 @@ def test_a_provider_changes_and_removes_the_label_without_drift(tofu: Workspace,
 
 
 @pytest.mark.usefixtures("site")
-def test_the_released_collection_changes_and_removes_the_label_without_drift(tenant: Tenant, tmp_path: Path) -> None:
-    # A shallow clone lacks the commit.
-    script = """git cat-file -e "$1" || git fetch --quiet --depth 1 origin "$1"
-        git archive "$1" integrations/ansible | tar -x -C "$2" """
-    subprocess.run(["bash", "-eo", "pipefail", "-c", script, "-", COMMIT_OF_0_5_0, tmp_path], cwd=ROOT, check=True)
-    ansible = Ansible(tenant, tmp_path, checkout=tmp_path)
+def test_the_collection_changes_and_removes_the_label_without_drift(tenant: Tenant, tmp_path: Path) -> None:
+    ansible = Ansible(tenant, tmp_path)
     assert all(ansible.changes([("pool", pool) for pool in labelled(10)]))
     copy_labels_to_fields(tenant)
     for first in 20, None:

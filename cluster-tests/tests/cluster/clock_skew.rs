@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use api::scalar::Time;
-use cluster_tests::released::ReleasedBinaries;
 use cluster_tests::wait::until;
 use cluster_tests::{TestCluster, binary};
 use raft_store::env::{Env, RealEnv};
@@ -166,35 +165,4 @@ async fn correct_time_command_fixes_cluster_formed_with_wrong_date() -> Result<(
             .contains("is not ahead")
     );
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.2.0 (.ci/released 0.2.0)"]
-async fn with_0_2_0_future_timestamps_are_corrected_by_upgrade_or_restore() -> Result<()> {
-    let released = ReleasedBinaries::find("0.2.0")?;
-    let clocks = FakeWallClock::new()?;
-    let mut cluster = clocks.start_cluster(1, &released.ipamd()).await?;
-    let mut operator = ArchiveFixture::new(&cluster, None)?;
-    operator.reallocate(TIMESTAMP_TOLERANCE).await?;
-    clocks.set_offset_seconds(YEAR_S)?;
-    wait_for_new_claim_skew(&cluster, true).await?;
-    operator.reallocate(TIMESTAMP_TOLERANCE).await?;
-    clocks.set_offset_seconds(0)?;
-    operator.reallocate(TIMESTAMP_TOLERANCE).await?;
-    operator.reallocate(TIMESTAMP_TOLERANCE).await?;
-    operator.run_expecting_success("claim create last --pool many")?;
-    operator.run_expecting_success("cluster backup backup")?;
-
-    cluster.stop(1).await?;
-    cluster.set_binary(1, None);
-    cluster.start(1)?;
-    cluster.wait_ready(1).await?;
-    wait_for_warning(&cluster, "run `ipamctl cluster upgrade`").await?;
-    operator.run_expecting_success("cluster upgrade")?;
-    wait_for_new_claim_skew(&cluster, false).await?;
-    operator.check_holders(&operator.holders, "")?;
-
-    let _restored = operator.restore("backup").await?;
-    operator.run_expecting_success("tenant create after")?;
-    operator.check_holders(&operator.holders, "")
 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::http::{Connection, Reply};
-use cluster_tests::released::ReleasedBinaries;
 use cluster_tests::requirements::print_uncaptured;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{TestCluster, wait};
@@ -62,36 +61,6 @@ async fn smallest_voter_sets_memory_limit_even_while_it_is_down() -> Result<()> 
 #[ignore = "takes half a minute"]
 async fn nodes_limited_to_256_mib_survive_large_claims() -> Result<()> {
     check_fill_restart_release(prlimit_wrapper("data", 256), ClaimSize::Large, 6).await
-}
-
-#[tokio::test]
-#[ignore = "needs the binaries of 0.2.0 (.ci/released 0.2.0)"]
-async fn with_0_2_0_node_enforces_memory_limit_locally_until_upgrade() -> Result<()> {
-    let released = ReleasedBinaries::find("0.2.0")?;
-    let mut cluster = TestCluster::unstarted(3, &[], None)?;
-    cluster.set_launcher(1, memory_limit_env_wrapper(128));
-    cluster.set_binary(3, Some(released.ipamd()));
-    let mut full =
-        MemoryLimitedCluster::from_cluster(cluster.start_and_wait().await?, ClaimSize::Large)
-            .await?;
-    full.fill(1).await?;
-    let warning = full.wait_for_warning(1, "memory alarm").await?;
-    ensure!(warning.contains("cluster upgrade"), "{warning}");
-    let repeated = full.claim(1, &ClaimSize::Large.claim_body(0)).await?;
-    repeated.expect(200)?;
-
-    full.cluster.kill(3)?;
-    full.cluster.set_binary(3, None);
-    full.cluster.start(3)?;
-    full.cluster.wait_all_ready().await?;
-    wait::until("the cluster is upgraded", WAIT_TIMEOUT, || async {
-        let mut connection = full.cluster.connection(1);
-        let reply = connection.send(hyper::Method::POST, "/v1/cluster/upgrade", None);
-        (reply.await.ok()?.status == 200).then_some(())
-    })
-    .await?;
-    full.wait_for_warning(3, "memory alarm").await?;
-    full.expect_claim_refused(3).await
 }
 
 #[tokio::test]

@@ -350,12 +350,12 @@ async fn cluster_upgrade_asks_for_confirmation_only_on_a_terminal() -> Result<()
     require(&[Requirement::Program("script")])?;
     let newest = allocator::rules::NEWEST;
     for (typed, version) in [
-        (Some("no".to_owned()), 1),
+        (Some("no".to_owned()), allocator::rules::OLDEST_SERVED),
         (Some(newest.to_string()), newest),
         (None, newest),
     ] {
         let home = TempDir::with_prefix("ipam-upgrade-")?;
-        ReleasedData("0.1.0").unpack("one", home.path())?;
+        ReleasedData("0.7.0").unpack_clients(home.path())?;
         let cluster = TestCluster::unstarted(1, &[], Some(&[home.path().to_owned()]))?;
         let cluster = cluster.start_and_wait().await?;
         let output = if let Some(typed) = typed {

@@ -6,8 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::http::Connection;
-use cluster_tests::released::{PREVIOUS_VERSION, ReleasedBinaries};
+use cluster_tests::released::ReleasedBinaries;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{TestCluster, binary};
 use serde_json::{Value, json};
@@ -145,7 +144,7 @@ async fn cni_and_cli_keep_working_after_each_address_plan_change() -> Result<()>
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the binaries of the previous release (.ci/released)"]
 async fn previous_release_clients_keep_working_after_each_address_plan_change() -> Result<()> {
-    let released = ReleasedBinaries::find(PREVIOUS_VERSION)?;
+    let released = ReleasedBinaries::find()?;
     check_clients_across_plan_changes(&released.ipamctl(), &released.ipam_cni()).await
 }
 
@@ -321,43 +320,6 @@ async fn archive_lookup_finds_holder_across_address_plan_changes() -> Result<()>
             }
             ensure!(found.join(" ") == holders, "{line}{source}: {found:?}");
         }
-    }
-    Ok(())
-}
-
-/// Checks that a cluster with a member of the previous release refuses every new command, and says why.
-pub(super) async fn expect_plan_changes_refused(
-    connection: &mut Connection,
-    tenant: &str,
-) -> Result<()> {
-    for (path, body) in [
-        ("pools/p/resize", json!({ "prefixLength": 11 })),
-        ("pools/p/split", json!({ "prefixLength": 13 })),
-        ("pools/p/merge", json!({ "pools": ["q"] })),
-        ("pools/p/move", json!({ "space": "red" })),
-        ("pools/q/insert", json!({ "cidrs": ["10.0.0.0/8"] })),
-        ("pools/p/rename", json!({ "name": "q" })),
-        (
-            "pools",
-            json!({ "name": "q", "cidrs": ["10.0.0.0/24"], "sparse": true }),
-        ),
-        (
-            "claims",
-            json!({ "name": "c", "pool": "p", "preferred": "10.64.0.9" }),
-        ),
-        (
-            "claims/c/grow",
-            json!({ "prefixLength": 31, "generation": 1 }),
-        ),
-        (
-            "claims/c/handover",
-            json!({ "owner": "o", "generation": 1 }),
-        ),
-    ] {
-        let path = format!("/v1/tenants/{tenant}/{path}");
-        let problem = connection.post(&path, &body).await?.expect(409)?;
-        let detail = problem["detail"].as_str().unwrap_or_default();
-        ensure!(detail.contains("cluster upgrade"), "{path}: {problem}");
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::http::Connection;
-use cluster_tests::released::ReleasedData;
+use cluster_tests::released::{ReleasedData, wait_for_served_version};
 use cluster_tests::{TestCluster, binary, wait};
 use raft_store::backup::Backup;
 use raft_store::env::{Env, RealEnv};
@@ -84,21 +84,45 @@ pub(crate) async fn start_cluster_from_data(size: u64, home: &Path) -> Result<Te
 }
 
 async fn check_released_data(data: ReleasedData, tokens: &Value) -> Result<()> {
-    // The three nodes were killed, so they must replay their logs.
     for (name, size) in [("one", 1), ("three", 3)] {
         let recorded: RecordedReleaseResponses = data.json(&format!("{name}.json"))?;
         let home = TempDir::with_prefix("ipam-released-")?;
         data.unpack(name, home.path())?;
-        let cluster = start_cluster_from_data(size, home.path()).await?;
-        for id in cluster.ids() {
-            compare_with_recorded(&mut connect(&cluster, id, tokens), &recorded, "").await?;
+        let data_roots = vec![home.path().to_owned(); usize::try_from(size)?];
+        let mut cluster =
+            TestCluster::unstarted(size, cluster_tests::STABLE_LEADER_FLAGS, Some(&data_roots))?;
+        if let Some(admin) = tokens["admin"].as_str() {
+            cluster.use_token(admin);
         }
+        // The three nodes were killed, so they must replay their logs. While one is down, the state version stays.
+        if size == 3 {
+            cluster.start(1)?;
+            cluster.start(2)?;
+            for id in [1, 2] {
+                cluster.wait_ready(id).await?;
+                compare_with_recorded(&mut cluster.connection(id), &recorded, "").await?;
+            }
+            let vlan = json!({ "name": "new", "cidrs": ["10.250.0.0/24"], "vlan": 7 });
+            let reply = cluster
+                .connection(1)
+                .post("/v1/tenants/acme/pools?dryRun=true", &vlan)
+                .await?;
+            assert_eq!(reply.code() == "version_refused", data.0 < "0.6.0");
+        }
+        cluster.start(size)?;
+        cluster.wait_all_ready().await?;
+        wait_for_served_version(&cluster).await?;
+        cluster.require_same_digest().await?;
+        let mut digest = recorded.clone();
+        digest.retain(|path, _| path.starts_with("/v1/cluster/digest"));
+        compare_with_recorded(&mut cluster.connection(size), &digest, "").await?;
         if let Some(token) = tokens[name].as_str() {
             let claims = "/v1/tenants/acme/claims";
             let mut user = cluster.connection(1).with_token(&format!("ipam_{token}"));
             user.get(claims).await?.expect(200)?;
             user.get("/v1/tokens").await?.expect(403)?;
-            cluster.connection(1).get(claims).await?.expect(401)?;
+            let mut anonymous = Connection::new(cluster.address(1));
+            anonymous.get(claims).await?.expect(401)?;
         }
         let mut admin = connect(&cluster, 1, tokens);
         // The upgrade asks each member at its stored address, which the leader corrects soon after the start.

@@ -1,11 +1,9 @@
 //! `SliceConfig` and `WorkerSliceConfig` in the Kubernetes API. The guide and the acceptance tests use the real kubectl.
 
 use anyhow::{Result, ensure};
-use cluster_tests::TestCluster;
 use cluster_tests::access::{ADMIN_TOKEN, create_token, start_secured_cluster};
 use cluster_tests::http::{Connection, Reply};
-use cluster_tests::released::ReleasedBinaries;
-use cluster_tests::terminal::IpamctlTerminal;
+use cluster_tests::released::ReleasedData;
 use hyper::Request;
 use serde_json::{Value, json};
 
@@ -379,26 +377,14 @@ async fn removed_cluster_keeps_its_subnet_through_an_import_and_a_recovery() -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.5.0: .ci/released 0.5.0"]
 async fn slice_of_0_5_0_appears_unchanged() -> Result<()> {
-    let released = ReleasedBinaries::find("0.5.0")?;
-    let mut cluster = TestCluster::unstarted(1, &[], None)?;
-    cluster.set_binary(1, Some(released.ipamd()));
-    let mut cluster = cluster.start_and_wait().await?;
-    let mut terminal = IpamctlTerminal::new(&cluster)?;
-    terminal.set_binary(Some(released.ipamctl()));
-    terminal.write("slice", &manifest(&json!({})).to_string())?;
-    terminal.run_ok("t", "tenant create t; apply -f slice")?;
-    let before = Hub(cluster.connection(1)).get("sliceipams/red").await?;
-    cluster.stop(1).await?;
-    cluster.set_binary(1, None);
-    let cluster = cluster.start_and_wait().await?;
+    let (home, cluster) = ReleasedData("0.5.0").start_with_clients().await?;
+    let before: Value =
+        serde_json::from_slice(&std::fs::read(home.path().join("sliceipam.json"))?)?;
     let mut hub = Hub(cluster.connection(1));
     assert_eq!(hub.get("sliceipams/red").await?, before);
     let expected = manifest(&spec(json!({"subnetSize": 24})));
     assert_eq!(hub.get("sliceconfigs/red").await?["spec"], expected["spec"]);
-    terminal.set_binary(None);
-    terminal.run_ok("t", "cluster upgrade --yes")?;
     hub.set_clusters(&["c", "a"]).await?.expect(200)?;
     assert_eq!(hub.workers().await?, "red-a=10.1.1.0/24 red-c=10.1.2.0/24");
     Ok(())

@@ -29,13 +29,7 @@ const CURRENT_VERSION: &str = env!("CARGO_PKG_VERSION");
 #[ignore = "needs the binaries of the previous release (.ci/released)"]
 async fn rolling_upgrade_and_rollback_lose_no_claim() -> Result<()> {
     let cluster = TestCluster::unstarted(3, &[], None)?;
-    upgrade_under_load(
-        cluster,
-        PREVIOUS_VERSION,
-        None,
-        &[[1, 2, 3], [2, 3, 1], [3, 2, 1]],
-    )
-    .await
+    upgrade_under_load(cluster, None, &[[1, 2, 3], [2, 3, 1], [3, 2, 1]]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -47,19 +41,13 @@ async fn rolling_upgrade_and_rollback_work_with_access_control() -> Result<()> {
     let flags = ["--bootstrap-token-file", &file.to_string_lossy()];
     let mut cluster = TestCluster::unstarted(3, &flags, None)?;
     cluster.use_token(ADMIN_TOKEN);
-    upgrade_under_load(
-        cluster,
-        PREVIOUS_VERSION,
-        Some(ADMIN_TOKEN),
-        &[[1, 3, 2], [3, 1, 2]],
-    )
-    .await
+    upgrade_under_load(cluster, Some(ADMIN_TOKEN), &[[1, 3, 2], [3, 1, 2]]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the binaries of the previous release (.ci/released)"]
 async fn mixed_cluster_across_regions_works_whichever_version_leads() -> Result<()> {
-    let old = ReleasedBinaries::find(PREVIOUS_VERSION)?.ipamd();
+    let old = ReleasedBinaries::find()?.ipamd();
     for old_nodes in [&[1][..], &[2, 3]] {
         let mut cluster = TestCluster::unstarted(3, &[], None)?;
         cluster.set_round_trip(Duration::from_millis(30)).await?;
@@ -109,65 +97,12 @@ async fn mixed_cluster_across_regions_works_whichever_version_leads() -> Result<
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.2.0 (.ci/released 0.2.0)"]
-async fn with_0_2_0_rolling_upgrade_and_rollback_lose_no_claim() -> Result<()> {
-    let cluster = TestCluster::unstarted(3, &[], None)?;
-    upgrade_under_load(cluster, "0.2.0", None, &[[2, 3, 1]]).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.3.0 (.ci/released 0.3.0)"]
-async fn with_0_3_0_rolling_upgrade_and_rollback_lose_no_claim() -> Result<()> {
-    let cluster = TestCluster::unstarted(3, &[], None)?;
-    upgrade_under_load(cluster, "0.3.0", None, &[[2, 3, 1]]).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.3.0 (.ci/released 0.3.0)"]
-async fn with_0_3_0_upgrade_reserves_free_gateways_and_keeps_held_ones() -> Result<()> {
-    let mut cluster = TestCluster::unstarted(3, &[], None)?;
-    for id in cluster.ids() {
-        cluster.set_binary(id, Some(ReleasedBinaries::find("0.3.0")?.ipamd()));
-    }
-    let mut cluster = cluster.start_and_wait().await?;
-    let terminal = IpamctlTerminal::new(&cluster)?;
-    let tenant = Tenant::create(&mut cluster.connection(1), "t").await?;
-    terminal.run_ok(
-        "t",
-        "pool create a --cidr 10.72.0.0/24 --subnet 10.64.0.0/12 --gateway 10.71.0.1;
-        pool create b --cidr 10.73.0.0/24 --subnet 10.64.0.0/12 --gateway 10.71.0.2;
-        pool create p --cidr 10.64.0.0/13; claim create router --pool p --cidr 10.71.0.2",
-    )?;
-    let take = |address: &str| {
-        terminal.run(
-            "t",
-            &format!("claim create c --pool p --cidr {address} --dry-run"),
-        )
-    };
-    ensure!(take("10.71.0.1")?.code == 0, "0.3.0 has the conflict");
-
-    let load = Load::new(cluster.addresses(), 10, &tenant).steady(CLAIMS_PER_SECOND, None);
-    replace_node_binaries(&mut cluster, &[1, 2, 3], None).await?;
-    wait_for_versions(&cluster, [CURRENT_VERSION; 3]).await?;
-    terminal.run_ok("t", "cluster upgrade --yes")?;
-    cluster.require_same_digest().await?;
-    let ledger = load.end().await?.ledger;
-
-    let pool: Value = serde_json::from_str(&terminal.run_ok("t", "pool show p -o json")?)?;
-    ensure!(pool["status"]["outOfPolicy"] == 1, "{pool}");
-    terminal.run_ok("t", "claim release router --yes")?;
-    ensure!(take("10.71.0.1")?.code == 5 && take("10.71.0.2")?.code == 5);
-    ledger.check(&tenant.claims(&mut cluster.connection(1)).await?)
-}
-
 async fn upgrade_under_load(
     mut cluster: TestCluster,
-    version: &str,
     token: Option<&str>,
     orders: &[[u64; 3]],
 ) -> Result<()> {
-    let released = ReleasedBinaries::find(version)?;
+    let released = ReleasedBinaries::find()?;
     let old = Some(released.ipamd());
     for id in cluster.ids() {
         cluster.set_binary(id, old.clone());
@@ -195,9 +130,9 @@ async fn upgrade_under_load(
         replace_node_binaries(&mut cluster, order, old.clone()).await?;
     }
     replace_node_binaries(&mut cluster, &[1], None).await?;
-    check_mixed_cluster(&cluster, version, token).await?;
+    check_mixed_cluster(&cluster, PREVIOUS_VERSION, token).await?;
     if has_older_state {
-        check_new_state_is_refused(&cluster, version).await?;
+        check_new_state_is_refused(&cluster).await?;
     }
     clients.check_and_replace_claims()?;
     replace_node_binaries(&mut cluster, &[2, 3], None).await?;
@@ -283,34 +218,13 @@ async fn check_mixed_cluster(cluster: &TestCluster, old: &str, token: Option<&st
     Ok(())
 }
 
-/// Checks that a mixed cluster neither activates the new state version nor accepts its features.
-async fn check_new_state_is_refused(cluster: &TestCluster, old: &str) -> Result<()> {
+/// Checks that a mixed cluster does not activate the new state version.
+async fn check_new_state_is_refused(cluster: &TestCluster) -> Result<()> {
     let mut connection = cluster.connection(1);
     let refused = connection.post("/v1/cluster/upgrade", &json!({})).await?;
     let problem = refused.expect(409)?;
     let detail = problem["detail"].as_str().unwrap_or_default();
     ensure!(detail.starts_with("Nodes 2, 3 "), "{problem}");
-    if old == "0.2.0" {
-        return super::plans::expect_plan_changes_refused(&mut connection, "upgrade").await;
-    }
-    // No request needs state version 9.
-    if old == "0.7.0" {
-        return Ok(());
-    }
-    let ranges = json!({ "name": "q", "cidrs": ["10.0.0.0/24"], "dhcpRanges": ["10.0.0.128/26"] });
-    let mut requests = vec![("pools", ranges)];
-    if old == "0.3.0" {
-        let pool = json!({ "name": "q", "cidrs": ["10.0.0.0/24"], "allAddresses": true });
-        let claim = json!({ "name": "c", "pool": "p", "cidr": "10.79.0.1", "exported": { "phase": "Allocated" } });
-        requests.extend([("pools", pool), ("claims", claim)]);
-    }
-    for (list, body) in requests {
-        let problem = connection
-            .post(&format!("/v1/tenants/upgrade/{list}"), &body)
-            .await?
-            .expect(409)?;
-        ensure!(problem["code"] == "version_refused", "{problem}");
-    }
     Ok(())
 }
 

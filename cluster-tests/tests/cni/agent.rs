@@ -8,14 +8,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::process::Process;
-use cluster_tests::released::ReleasedBinaries;
 use cluster_tests::requirements::{Requirement, require};
 use cluster_tests::{TestCluster, binary, wait};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    ContainerInterface, SimulatedHost, call_cni_plugin, call_ipam_cni, list_claim_containers,
-    list_container_addresses, run_migrate_command,
+    ContainerInterface, SimulatedHost, call_cni_plugin, list_claim_containers,
+    list_container_addresses,
 };
 
 /// A host whose simulated runtime keeps its network namespaces in a directory.
@@ -180,49 +179,6 @@ async fn agent_releases_old_pod_addresses_immediately_after_reboot() -> Result<(
             }
         },
     )
-    .await
-    .with_context(|| agent.output())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-#[ignore = "needs the binaries of 0.2.0 (.ci/released 0.2.0)"]
-async fn with_0_2_0_claims_leaked_after_migration_are_freed_by_gc_and_agent() -> Result<()> {
-    let released = ReleasedBinaries::find("0.2.0")?;
-    let cluster = TestCluster::single_node().await?;
-    let mut connection = cluster.connection(1);
-    let mut machine = AgentHost::new(&cluster, "worker-1")?;
-    machine.config["ipam"]["network_name"] = json!("storage");
-    let old = |command: &str, id: &str| {
-        let container = machine.container_interface(id);
-        call_cni_plugin(&released.ipam_cni(), command, &container, &machine.config)?.success()
-    };
-    symlink(
-        "/proc/self/ns/net",
-        machine.container_interface("lives").namespace,
-    )?;
-    for id in ["by-agent", "by-gc", "lives"] {
-        old("ADD", id)?;
-    }
-    let (ok, printed) = run_migrate_command(&machine.host, &machine.config)?;
-    ensure!(ok, "{printed}");
-    // 0.2.0 releases the generation from before the migration, which has no effect.
-    old("DEL", "by-agent")?;
-    old("DEL", "by-gc")?;
-    ensure!(list_claim_containers(&mut connection).await? == ["by-agent", "by-gc", "lives"]);
-
-    let mut gc = machine.config.clone();
-    let valid = ["by-agent", "lives"].map(|id| json!({ "containerID": id, "ifname": "eth0" }));
-    gc["cni.dev/valid-attachments"] = json!(valid);
-    call_ipam_cni("GC", "", &gc)?.success()?;
-    ensure!(list_claim_containers(&mut connection).await? == ["by-agent", "lives"]);
-    let agent = machine.start_agent("0s")?;
-    wait::until("the agent frees it", Duration::from_secs(30), || async {
-        (list_claim_containers(&mut cluster.connection(1))
-            .await
-            .ok()?
-            == ["lives"])
-        .then_some(())
-    })
     .await
     .with_context(|| agent.output())
 }

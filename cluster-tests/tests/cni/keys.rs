@@ -1,14 +1,12 @@
-//! Tests that each host-local and whereabouts key takes effect, including alongside a 0.2.0 plugin.
+//! Tests that each host-local and whereabouts key takes effect.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
 
 use anyhow::{Result, ensure};
 use cluster_tests::TestCluster;
 use cluster_tests::access::{ADMIN_TOKEN, create_token, start_secured_cluster};
 use cluster_tests::binary;
-use cluster_tests::released::ReleasedBinaries;
 use serde_json::{Value, json};
 
 use crate::harness::{
@@ -23,10 +21,6 @@ fn call_as_sticky_pod(command: &str, container: &str, config: &Value) -> Result<
         ..ContainerInterface::new(container)
     };
     call_cni_plugin(&binary::ipam_cni_path()?, command, &container, config)
-}
-
-fn cni_add_with_binary(program: &Path, container: &str, config: &Value) -> Result<PluginOutput> {
-    call_cni_plugin(program, "ADD", &ContainerInterface::new(container), config)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -92,82 +86,6 @@ async fn networks_with_same_network_name_share_an_address_space() -> Result<()> 
         ensure!(cni_add(&container, &config)? == expected);
         call_ipam_cni("STATUS", "", &config)?.success()?;
     }
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-#[ignore = "needs the binaries of 0.2.0 (.ci/released 0.2.0)"]
-async fn with_0_2_0_a_network_keeps_its_space_until_it_is_migrated() -> Result<()> {
-    let released = ReleasedBinaries::find("0.2.0")?;
-    let (old, new) = (released.ipam_cni(), binary::ipam_cni_path()?);
-    let cluster = TestCluster::single_node().await?;
-    let mut connection = cluster.connection(1);
-    let host = SimulatedHost::new(&cluster, "worker-1")?;
-    let section = json!({ "range": "10.82.0.0/24", "network_name": "storage" });
-    let [a, b, c] = ["team-a", "team-b", "team-c"].map(|name| host.config(name, &section));
-    let a1 = cni_add_with_binary(&old, "a1", &a)?.success()?;
-    let unmigrated = cni_add_with_binary(&new, "a2", &a)?;
-    ensure!(
-        unmigrated.stderr.contains("ipam-cni migrate"),
-        "{unmigrated:?}"
-    );
-    ensure!(first_result_address(&unmigrated.success()?) == "10.82.0.2/24");
-    ensure!(
-        first_result_address(&cni_add_with_binary(&old, "a3", &a)?.success()?) == "10.82.0.3/24"
-    );
-    ensure!(
-        first_result_address(&cni_add_with_binary(&old, "b1", &b)?.success()?)
-            == first_result_address(&a1)
-    );
-    let exclude = r#"{"exclude": ["10.82.0.4/31"]}"#;
-    let path = "/v1/tenants/default/pools/cni-team-a.10.82.0.0-24";
-    connection
-        .send(hyper::Method::PATCH, path, Some(exclude.into()))
-        .await?
-        .expect(200)?;
-
-    let (ok, printed) = run_migrate_command(&host, &a)?;
-    ensure!(ok && printed.contains("moved 3 addresses"), "{printed}");
-    let (ok, printed) = run_migrate_command(&host, &b)?;
-    ensure!(
-        !ok && printed.contains("10.82.0.1 of pod") && printed.contains("b1"),
-        "{printed}"
-    );
-    call_ipam_cni("DEL", "b1", &b)?.success()?;
-    let (ok, printed) = run_migrate_command(&host, &b)?;
-    ensure!(ok, "{printed}");
-    let shared = cni_add_with_binary(&new, "b2", &b)?;
-    ensure!(shared.stderr.is_empty(), "{shared:?}");
-    ensure!(first_result_address(&shared.success()?) == "10.82.0.6/24");
-    ensure!(cni_add("c1", &c)? == "10.82.0.7/24");
-    // The previous plugin would allocate in the network's own space.
-    cni_add_with_binary(&old, "late", &a)?.expect_error()?;
-    cni_add_with_binary(&old, "late", &c)?.expect_error()?;
-
-    let mut check = a.clone();
-    check["prevResult"] = a1;
-    call_ipam_cni("CHECK", "a1", &check)?.success()?;
-    call_ipam_cni("DEL", "a1", &a)?.success()?;
-    call_cni_plugin(&old, "DEL", &ContainerInterface::new("c1"), &c)?.success()?;
-    ensure!(list_claim_containers(&mut connection).await? == ["", "a2", "a3", "b2"]);
-
-    let sliced = host.config(
-        "sliced",
-        &json!({ "range": "10.85.0.0/24", "node_slice_size": "/26" }),
-    );
-    ensure!(
-        first_result_address(&cni_add_with_binary(&old, "s1", &sliced)?.success()?)
-            == "10.85.0.1/24"
-    );
-    let unmigrated = cni_add_with_binary(&new, "s2", &sliced)?;
-    ensure!(
-        unmigrated.stderr.contains("node_slice_size"),
-        "{unmigrated:?}"
-    );
-    ensure!(first_result_address(&unmigrated.success()?) == "10.85.0.2/24");
-    let (ok, printed) = run_migrate_command(&host, &sliced)?;
-    ensure!(ok, "{printed}");
-    ensure!(cni_add("s3", &sliced)? == "10.85.0.64/24");
     Ok(())
 }
 

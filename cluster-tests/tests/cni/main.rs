@@ -14,4 +14,5 @@ mod next_hops;
 mod node_labels;
 mod recovery;
 mod recovery_fixture;
+mod released;
 mod shared_space;

@@ -5,7 +5,6 @@ use std::os::unix::fs::symlink;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::binary;
-use cluster_tests::released::ReleasedBinaries;
 use serde_json::{Value, json};
 
 use crate::recovery_fixture::RecoveryFixture;
@@ -103,15 +102,6 @@ async fn check_hosts_recover(fixture: &mut RecoveryFixture, networks: &[&str]) -
 async fn agents_with_node_role_recover_addresses_and_blocks_after_restore() -> Result<()> {
     let mut fixture = RecoveryFixture::new(3, "node").await?;
     check_hosts_recover(&mut fixture, &["named", "blocks", "range", "shared"]).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-#[ignore = "needs the binaries of 0.2.0 (.ci/released 0.2.0)"]
-async fn with_0_2_0_agents_recover_addresses_from_plugin_records() -> Result<()> {
-    let released = ReleasedBinaries::find("0.2.0")?;
-    let mut fixture = RecoveryFixture::new(3, "node").await?;
-    fixture.plugin = released.ipam_cni();
-    check_hosts_recover(&mut fixture, &["named", "blocks", "range"]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::access::{ADMIN_TOKEN, create_token, start_secured_cluster};
-use cluster_tests::released::{PREVIOUS_VERSION, ReleasedBinaries};
+use cluster_tests::released::ReleasedBinaries;
 use cluster_tests::{TestCluster, wait};
 use raft_store::backup::Backup;
 use raft_store::env::{Env, RealEnv};
@@ -288,19 +288,9 @@ async fn a_follower_that_is_behind_the_log_takes_a_new_full_backup() -> Result<(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the binaries of the previous release (.ci/released)"]
 async fn one_log_spans_a_rolling_upgrade_and_the_activation_of_its_state_version() -> Result<()> {
-    check_log_spans_upgrade_from(PREVIOUS_VERSION).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.5.0 (.ci/released 0.5.0)"]
-async fn log_begins_with_the_first_upgraded_node_of_a_cluster_of_0_5_0() -> Result<()> {
-    check_log_spans_upgrade_from("0.5.0").await
-}
-
-async fn check_log_spans_upgrade_from(version: &str) -> Result<()> {
     let (mut cluster, backups) = (TestCluster::unstarted(3, &[], None)?, Backups::new()?);
     for id in cluster.ids() {
-        cluster.set_binary(id, Some(ReleasedBinaries::find(version)?.ipamd()));
+        cluster.set_binary(id, Some(ReleasedBinaries::find()?.ipamd()));
     }
     let mut cluster = cluster.start_and_wait().await?;
     let tenant = create_tenant(&cluster).await?;

@@ -123,7 +123,7 @@ async fn node_that_0_7_0_stopped_with_renames_starts_and_is_backed_up() -> Resul
 
 async fn check_node_stopped_by(greed: Greed) -> Result<()> {
     let mut cluster = TestCluster::unstarted(1, &PATIENT_FLAGS, None)?;
-    cluster.set_binary(1, Some(ReleasedBinaries::find("0.7.0")?.ipamd()));
+    cluster.set_binary(1, Some(ReleasedBinaries::find()?.ipamd()));
     let mut cluster = cluster.start_and_wait().await?;
     let tenant = create_tenant(&cluster).await?;
     claim(&cluster, &tenant, "a").await?;

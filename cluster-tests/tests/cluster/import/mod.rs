@@ -1,6 +1,7 @@
 //! `ipamctl import` of other systems' files, against a real node. No address in use may be left free.
 
 mod cases;
+mod encodings;
 mod formats;
 mod mapping;
 mod random;

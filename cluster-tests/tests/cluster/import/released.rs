@@ -1,20 +1,19 @@
-//! Every sample file gives the same pools, claims and exit code as with the previous release's `ipamctl`.
+//! The mapping that the previous release's `ipamctl` writes for a sample file still gives the same pools, claims and exit
+//! code. Without a mapping the result may change, so that a guess can be corrected.
 //!
 //! The imports are real, because a dry run does not show every field.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use cluster_tests::binary;
-use cluster_tests::released::{PREVIOUS_VERSION, ReleasedBinaries};
+use cluster_tests::released::ReleasedBinaries;
 use cluster_tests::terminal::check_same_contents;
 use serde_json::Value;
+use tempfile::TempDir;
 
 use super::{ImportTestNode, sample_files_directory};
-
-/// The names of the sample files whose results differ on purpose. Each must differ in at least one tenant.
-const CHANGED_FILES: &[&str] = &[];
 
 /// The pools of each tenant before the import. A list of hosts has no effect without a pool.
 const TENANTS: [(&str, &[&str]); 2] = [
@@ -30,32 +29,43 @@ const TENANTS: [(&str, &[&str]); 2] = [
 
 #[tokio::test]
 #[ignore = "needs the binaries of the previous release (.ci/released)"]
-async fn sample_files_are_imported_as_by_the_previous_release() -> Result<()> {
-    let released = ReleasedBinaries::find(PREVIOUS_VERSION)?.ipamctl();
+async fn mappings_of_the_previous_release_give_the_same_results() -> Result<()> {
+    let released = ReleasedBinaries::find()?.ipamctl();
     let built = binary::ipamctl_path()?;
     let node = ImportTestNode::start().await?;
-    let mut unchanged = CHANGED_FILES.to_vec();
-    let mut failures = Vec::new();
-    for file in sample_files()? {
-        let name = file_name(&file)?;
+    let (scratch, fixture) = (TempDir::with_prefix("ipam-mappings-")?, node.new_fixture()?);
+    let (mut failures, mut mapped_count) = (Vec::new(), 0);
+    for (number, file) in sample_files()?.iter().enumerate() {
+        let mapping = scratch.path().join(format!("{number}.toml"));
+        let mut write = fixture.command(&released);
+        write
+            .arg("import")
+            .arg("--write-mapping")
+            .arg(&mapping)
+            .arg(file)
+            .output()?;
+        // Exports and servers' files have no mapping.
+        if !mapping.exists() {
+            continue;
+        }
+        mapped_count += 1;
         for (tenant, pools) in TENANTS {
+            let import = |program| import_result(&node, program, [&mapping, file], pools);
             let (before, now) = std::thread::scope(|scope| {
-                let before = scope.spawn(|| import_result(&node, &released, &file, pools));
-                let now = import_result(&node, &built, &file, pools);
+                let before = scope.spawn(|| import(&released));
+                let now = import(&built);
                 (before.join().expect("the import does not panic"), now)
             });
-            match check_same_contents(&before?, &now?) {
-                Ok(()) => {}
-                Err(_) if CHANGED_FILES.contains(&name) => unchanged.retain(|it| *it != name),
-                Err(difference) => failures.push(format!("{name}, into {tenant}: {difference}")),
+            if let Err(difference) = check_same_contents(&before?, &now?) {
+                failures.push(format!("{}, into {tenant}: {difference}", file.display()));
             }
         }
     }
-    ensure!(failures.is_empty(), failures.join("\n"));
     ensure!(
-        unchanged.is_empty(),
-        "remove {unchanged:?} from CHANGED_FILES"
+        mapped_count > 20,
+        "only {mapped_count} files have a mapping"
     );
+    ensure!(failures.is_empty(), failures.join("\n"));
     Ok(())
 }
 
@@ -81,14 +91,18 @@ fn sample_files() -> Result<BTreeSet<PathBuf>> {
 fn import_result(
     node: &ImportTestNode,
     program: &Path,
-    file: &Path,
+    mapping_and_file: [&PathBuf; 2],
     pools: &[&str],
 ) -> Result<BTreeSet<String>> {
     let fixture = node.new_fixture()?;
     for pool in pools {
         fixture.run_ok(&format!("pool create {pool}"))?;
     }
-    let imported = fixture.command(program).arg("import").arg(file).output()?;
+    let imported = fixture
+        .command(program)
+        .args(["import", "--mapping"])
+        .args(mapping_and_file)
+        .output()?;
     let mut lines = BTreeSet::from([imported.status.to_string()]);
     for what in ["pools", "claims"] {
         for mut item in fixture.export(what)? {
@@ -122,9 +136,4 @@ fn clear_varying_fields(status: &mut Value) {
         Value::Array(items) => items.iter_mut().for_each(clear_varying_fields),
         _ => {}
     }
-}
-
-fn file_name(file: &Path) -> Result<&str> {
-    let name = file.file_name().context("a file name")?;
-    name.to_str().context("a name in UTF-8")
 }

@@ -1,8 +1,7 @@
 //! Earlier values, change logs and `claim restore`.
 
 use anyhow::{Context, Result};
-use cluster_tests::TestCluster;
-use cluster_tests::released::ReleasedBinaries;
+use cluster_tests::released::ReleasedData;
 use cluster_tests::terminal::IpamctlTerminal;
 use serde_json::json;
 
@@ -313,57 +312,37 @@ async fn a_tenant_sees_no_earlier_value_of_a_guest_or_of_a_former_tenant_of_its_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.4.0 (.ci/released 0.4.0)"]
 async fn values_from_before_an_upgrade_of_0_4_0_are_reported_as_unknown() -> Result<()> {
-    let (old, mut cluster) = (
-        ReleasedBinaries::find("0.4.0")?,
-        TestCluster::unstarted(1, &[], None)?,
-    );
-    cluster.set_binary(1, Some(old.ipamd()));
-    let mut cluster = cluster.start_and_wait().await?;
-    let mut terminal = IpamctlTerminal::new(&cluster)?;
-    terminal.set_binary(Some(old.ipamctl()));
-    terminal.run_ok("t", LAN)?;
-    let first = shown(&terminal, "t", HOST)?["status"]["revision"].take();
-    let second = shown(&terminal, "t", EDIT)?["status"]["revision"].take();
-    terminal.run_ok(
-        "t",
-        "claim create gone --pool lan; claim release gone --yes; archive events",
-    )?;
-    cluster.stop(1).await?;
-    cluster.set_binary(1, None);
-    cluster.start(1)?;
-    cluster.wait_all_ready().await?;
-    terminal.set_binary(None);
+    // 0.4.0 has run `LAN`, `HOST` and `EDIT`, released the claim `gone`, and archived its events.
+    let (home, cluster) = ReleasedData("0.4.0").start_with_clients().await?;
+    let (terminal, first, second) = (IpamctlTerminal::new(&cluster)?, 23, 24);
+    let events = home.path().join("events");
+    let events = events.display();
     check_transcript(
         &terminal,
         &format!(
             "
         claim restore gone | 0 | restored
-        cluster upgrade --yes | 0 |
         claim edit h --dns-name third.example.com | 0 |
         claim move h --cidr 10.3.0.10 | 0 |
         pool edit lan --label allocation=a | 0 |
-        archive events | 0 |
+        archive {events} | 0 |
         lookup 10.3.0.9 --at {first} | 0 | are unknown
-        lookup 10.3.0.9 --at {first} --archive events | 0 | are unknown
+        lookup 10.3.0.9 --at {first} --archive {events} | 0 | are unknown
         history --claim h -o yaml | 0 | valuesUnknownBefore
         claim log h | 0 | (not recorded)
         cluster settings -o json | 0 | 604800"
         ),
     )?;
-    for binary in [None, Some(old.ipamctl())] {
-        terminal.set_binary(binary);
-        for source in ["", "--archive events"] {
-            let output = terminal.run("t", &format!("lookup 10.3.0.9 --at {second} {source}"))?;
-            assert!(
-                output.stdout.contains("new.example.com") && !output.stderr.contains("warning"),
-                "{}{}",
-                output.stdout,
-                output.stderr
-            );
-            terminal.run_ok("t", &format!("history {source}"))?;
-        }
+    for source in [String::new(), format!("--archive {events}")] {
+        let output = terminal.run("t", &format!("lookup 10.3.0.9 --at {second} {source}"))?;
+        assert!(
+            output.stdout.contains("new.example.com") && !output.stderr.contains("warning"),
+            "{}{}",
+            output.stdout,
+            output.stderr
+        );
+        terminal.run_ok("t", &format!("history {source}"))?;
     }
     Ok(())
 }

@@ -1,9 +1,7 @@
 //! VLANs in exports, sheets and Terraform states, for `import`, `compare` and `cluster recover`.
 
 use anyhow::{Context, Result};
-use cluster_tests::TestCluster;
-use cluster_tests::released::ReleasedBinaries;
-use cluster_tests::terminal::{IpamctlTerminal, check_same_contents};
+use cluster_tests::terminal::check_same_contents;
 use serde_json::json;
 
 use super::commands::{SITE, vlans};
@@ -141,30 +139,6 @@ d,10.4.0.0/24,,,30.0
         )?;
     }
     assert_eq!(vlans(&terminal)?, "a=8 c=20 d=30");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binaries of 0.5.0 (.ci/released 0.5.0)"]
-async fn sheet_gives_labels_before_state_version_7() -> Result<()> {
-    let mut cluster = TestCluster::unstarted(1, &[], None)?;
-    cluster.set_binary(1, Some(ReleasedBinaries::find("0.5.0")?.ipamd()));
-    for tenant in ["old-binary", "new-binary"] {
-        cluster = cluster.start_and_wait().await?;
-        let terminal = IpamctlTerminal::new(&cluster)?;
-        terminal.write("s.csv", SHEET)?;
-        let pool = shown(
-            &terminal,
-            tenant,
-            &format!("tenant create {tenant}; import s.csv; pool show srv"),
-        )?;
-        assert_eq!(
-            json!([pool["vlan"], pool["labels"]]),
-            json!([null, { "vlan": "Servers (8)" }])
-        );
-        cluster.stop(1).await?;
-        cluster.set_binary(1, None);
-    }
     Ok(())
 }
 

@@ -27,7 +27,7 @@ COMMON_OPTIONS: Document = {
 }
 # Maps with the user's own keys and string values.
 STRING_MAPS = ("labels", "annotations", "parameters", "match_labels", "scope")
-# Fields that are sent only if they differ, with their defaults. Even unchanged, they need a newer state version or an operator.
+# Fields that are sent only if they differ, with their defaults. Even unchanged, they need an operator.
 SENT_IF_CHANGED: Document = {"dhcpRanges": [], "controllers": [], "returnByName": False, "router": False, "inDhcpRange": False}
 ATTEMPTS_MAX = 10
 

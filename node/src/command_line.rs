@@ -50,7 +50,7 @@ const FAILURE_EXIT_CODE: u8 = 1;
 
 /// Runs the subcommand. This is the only place that prints an error.
 pub fn run() -> ExitCode {
-    #[cfg(all(feature = "planted-bugs", debug_assertions))]
+    #[cfg(feature = "planted-bugs")]
     {
         use allocator::planted_bugs::{Bug, choose};
         let name = std::env::var("IPAM_PLANTED_BUG").unwrap_or_default();

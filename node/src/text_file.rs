@@ -9,7 +9,13 @@ use std::path::Path;
 /// # Errors
 /// The file cannot be read, or is in another encoding.
 pub(crate) fn read_text(path: &Path) -> io::Result<String> {
-    decode_utf8_or_utf16(fs::read(path)?)
+    let bytes = fs::read(path)?;
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+    if is_malformed {
+        let reason = "it is not in UTF-8; save it in that encoding";
+        return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+    }
+    Ok(text.into_owned())
 }
 
 /// Formats the error message for a file that could not be read. If the file does not exist, the message says so in
@@ -20,26 +26,6 @@ pub(crate) fn describe_read_error(path: &Path, error: &io::Error) -> String {
         io::ErrorKind::NotFound => format!("cannot read {path}: the file is missing ({error})"),
         _ => format!("cannot read {path}: {error}"),
     }
-}
-
-fn decode_utf8_or_utf16(bytes: Vec<u8>) -> io::Result<String> {
-    let wide = |of: fn([u8; 2]) -> u16, bytes: &[u8]| {
-        let units: Vec<u16> = bytes
-            .chunks(2)
-            .map(|pair| of([pair[0], *pair.get(1).unwrap_or(&0)]))
-            .collect();
-        String::from_utf16(&units).ok()
-    };
-    let text = match bytes.as_slice() {
-        [0xff, 0xfe, rest @ ..] => wide(u16::from_le_bytes, rest),
-        [0xfe, 0xff, rest @ ..] => wide(u16::from_be_bytes, rest),
-        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
-        _ => String::from_utf8(bytes).ok(),
-    };
-    text.ok_or_else(|| {
-        let reason = "it is not in UTF-8; save it in that encoding";
-        io::Error::new(io::ErrorKind::InvalidData, reason)
-    })
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ import { labelsEdit, lines, parseDuration, parseNumber, words } from "./fields.j
 /** The flag `--editor`, which stands in for an edit that `ipamctl` has no other flags for. */
 export const EDITOR = { editor: true };
 
-/** Matches the label and annotation keys that declare an object's manager or hold its records (types/src/legacy.rs). */
+/** Matches the label and annotation keys that declare an object's manager or hold its records (types/src/manager_keys.rs). */
 const MANAGER_KEYS = /^(cni\.network|from-pod-ip|ipamd\/(namespace|spec|metadata)|terraform\.ipamd\/.*)$/;
 const MANAGERS = ["CNI", "Kubernetes", "LoadBalancers", "NodeCIDRs", "Terraform"];
 

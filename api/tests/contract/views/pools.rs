@@ -44,6 +44,7 @@ fn root_pool_is_rendered_as_json() {
                 "dns": {"nameservers": ["10.0.0.53"], "search": ["example"]},
                 "mtu": 1450,
                 "parameters": {"vlan": "7"},
+                "vlan": 7,
                 "capacity": {"total": "65536", "allocated": "257", "inUse": "0", "released": "0", "reserved": "256", "available": "65023"},
                 "blocks": {"prefixLength": 32, "total": "65536", "available": "65023"},
                 "utilization": "0.0039",

@@ -41,6 +41,8 @@ pub struct DecodingReader<R> {
     is_at_start: bool,
     is_at_end: bool,
     decoded: Cursor<Vec<u8>>,
+    /// The line on which the next chunk begins.
+    line: usize,
     advice: &'static str,
 }
 
@@ -55,6 +57,7 @@ impl<R: Read> DecodingReader<R> {
             is_at_start: true,
             is_at_end: false,
             decoded: Cursor::default(),
+            line: 1,
             advice,
         }
     }
@@ -91,9 +94,11 @@ impl<R: Read> DecodingReader<R> {
             let mut text = String::with_capacity(room.unwrap_or_default());
             let (_, _, is_malformed) = decoder.decode_to_string(&raw, &mut text, self.is_at_end);
             if is_malformed {
+                let before = text.split(char::REPLACEMENT_CHARACTER).next();
+                let line = self.line + before.unwrap_or_default().matches('\n').count();
                 let name = decoder.encoding().name();
                 return Err(invalid_text_error(format!(
-                    "it is not {name} throughout: {advice}"
+                    "line {line} is not {name}: correct that line, or {advice}"
                 )));
             }
             raw = text.into_bytes();
@@ -103,6 +108,7 @@ impl<R: Read> DecodingReader<R> {
                 "it is not text, or it is UTF-16 without a byte order mark: {advice}"
             )));
         }
+        self.line += raw.split(|byte| *byte == b'\n').count() - 1;
         Ok(raw)
     }
 }
@@ -119,8 +125,16 @@ impl<R: Read> Read for DecodingReader<R> {
 /// Guesses the encoding of `text` from the 64 KiB that begin with its first byte that is not ASCII.
 pub fn guess_encoding(text: &[u8]) -> &'static Encoding {
     let sample = text.get(..Encoding::ascii_valid_up_to(text) + CHUNK_BYTES);
+    let (sample, is_whole) = (sample.unwrap_or(text), sample.is_none());
+    // A single stray byte makes chardetng rule out UTF-8, and a code page would then garble every other line.
+    let lines = sample.split(|byte| b"\r\n".contains(byte));
+    let lines = lines.filter(|line| !line.is_ascii());
+    let (valid, invalid): (Vec<_>, Vec<_>) = lines.partition(|line| str::from_utf8(line).is_ok());
+    if valid.len() >= invalid.len() {
+        return UTF_8;
+    }
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
-    detector.feed(sample.unwrap_or(text), sample.is_none());
+    detector.feed(sample, is_whole);
     detector.guess(None, Utf8Detection::Allow)
 }
 
@@ -265,8 +279,13 @@ mod tests {
                 "save the sheet as CSV",
             ),
             (b"\x1f\x8b\x08\x00\x00\x00\x00\x00", "compressed"),
-            (&mixed, "not UTF-8 throughout: save it as UTF-8"),
-            (b"\xff\xfea\x00\x00\xd8b\x00", "not UTF-16LE throughout"),
+            (
+                &mixed,
+                "line 30001 is not UTF-8: correct that line, or save it as UTF-8",
+            ),
+            (b"K\xc3\xb6ln\nK\xf6ln\n", "line 2 is not UTF-8"),
+            (b"# caf\xe9\nB\xc3\xbcro\n", "line 1 is not UTF-8"),
+            (b"\xff\xfea\x00\x00\xd8b\x00", "line 1 is not UTF-16LE"),
             (b"a\x00b\x00", "UTF-16 without a byte order mark"),
         ] {
             let error = decode(bytes, "").unwrap_err();

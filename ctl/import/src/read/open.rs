@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use ctl_core::failure::CliError;
 use ctl_core::input::text::{self, DecodingReader, guess_encoding, note_on_guess, unreadable};
 use ctl_servers::source::{from_bytes, read_all, read_file, readable, to_bytes};
+use encoding_rs::UTF_8;
 
 use super::free_text;
 use super::input::workbook::{self, Workbook};
@@ -184,6 +185,10 @@ fn recode_server_file(text: &str, options: &ReadOptions) -> (String, Option<Stri
     let bytes = to_bytes(text);
     let encoding = options.encoding.unwrap_or_else(|| guess_encoding(&bytes));
     let note = note_on_guess(encoding, ENCODING_ADVICE).filter(|_| options.encoding.is_none());
+    // A server accepts a stray byte in a file in UTF-8, so that byte is decoded only where it is shown.
+    if encoding == UTF_8 {
+        return (text.to_owned(), note);
+    }
     (from_bytes(encoding.decode(&bytes).0.as_bytes()), note)
 }
 

@@ -164,7 +164,9 @@ def test_two_jobs_in_one_namespace_alert_on_their_own(check):
     check(plain_rules(), healthy("a") + pods("a", "ipamd-test", "0x60"), "IPAMNoLeader a ipamd-test", "IPAMNodeDown a ipamd-test")
 
 
-@pytest.mark.parametrize("file", sorted((DEPLOY.parent / "cluster-tests/prometheus").glob("tests*.yaml")), ids=lambda file: file.name)
+@pytest.mark.parametrize(
+    "file", sorted((DEPLOY.parent / "cluster-tests/prometheus").glob("tests*.yaml")), ids=lambda file: file.name
+)
 def test_each_alert_fires_once_for_each_namespace(tmp_path, file):
     """Repeats the rules' own tests with two releases, each of which has a copy of every series."""
 

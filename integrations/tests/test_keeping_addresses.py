@@ -2,10 +2,8 @@
 
 import json
 import re
-import subprocess
 
 import pytest
-from conftest import ROOT
 from workspace import BEFORE_DESTROY, Workspace, block, claim
 
 OFFICE = {"name": "office", "cidrs": ["10.90.0.0/24"], "gateway": "first", "usable_only": True}

@@ -49,7 +49,7 @@ requiredDuringSchedulingIgnoredDuringExecution:
 {{- end }}
 
 {{/* The last flag of a controller, and the fields of its container after `args`. */}}
-{{- define "ipamd.controllerProbes" -}}
+{{- define "ipamd.controllerProbes" }}
   - --heartbeat-file=/heartbeat/file
 {{- range list "startupProbe" "readinessProbe" "livenessProbe" }}
 {{ . }}:

@@ -58,7 +58,7 @@ const SIMULATION_BUGS: [(Bug, u64, &str);
         25,
         "the log's clock is not ahead of time",
     ),
-    (Bug::OutageCounted, 1, "renewed_leases_stay"),
+    (Bug::OutageCounted, 10, "renewed_leases_stay"),
     (Bug::CutOffLeaderSends, 27, "a connected majority serves"),
     (Bug::ForwardedTwice, 6, "linearizable_names"),
     (Bug::WipedMemberVotes, 20, "a node panicked"),

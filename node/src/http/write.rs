@@ -292,7 +292,9 @@ fn propose_error_problem(error: &ProposeError) -> Problem {
         ProposeError::OutcomeUnknown => Problem::outcome_unknown(),
         ProposeError::TooLarge { limit, .. } => Problem::too_large(*limit),
         ProposeError::Stopping => Problem::stopping(),
-        ProposeError::NotActive { needed, active } if needed <= allocator::rules::OLDEST_SERVED => {
+        ProposeError::NotActive { needed, active }
+            if *needed <= allocator::rules::OLDEST_SERVED =>
+        {
             Problem::version_refused(format!(
                 "This needs state version {needed}, but version {active} is active. The leader activates that version once every member is running and upgraded."
             ))

@@ -11,17 +11,14 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::fmt;
+use core::{fmt, iter};
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::cow_pages::{CowPages, LeafPage};
 use crate::digest::{DigestSum, RecordHasher};
-use crate::record::{
-    Allocation, Class, Content, Credential, EndedAllocation, Event, Meta, Pool,
-    ReconcileScopeRecord, Replaced, SuspectedOrphan, Tenant, table,
-};
+use crate::record::{Meta, table};
 
 pub use crate::cow_pages::LOADED;
 
@@ -45,24 +42,6 @@ pub struct Page(pub(crate) Body);
 impl Page {
     /// The first state version that has this kind of page. Its records may need a later one.
     #[deny(clippy::wildcard_enum_match_arm)]
-    pub fn since(&self) -> u32 {
-        match self.0 {
-            Body::Credentials(_) => 3,
-            Body::Classes(_) => 4,
-            Body::Replaced(_) => 6,
-            Body::Meta(_)
-            | Body::Tenants(_)
-            | Body::Pools(_)
-            | Body::Contents(_)
-            | Body::Allocations(_)
-            | Body::Texts(_)
-            | Body::Events(_)
-            | Body::Ended(_)
-            | Body::Scopes(_)
-            | Body::Suspects(_) => 1,
-        }
-    }
-
     /// The state's cluster ID and wall time. `None` unless this is the first page of a snapshot.
     pub fn cluster_and_wall_ms(&self) -> Option<(Option<u128>, u64)> {
         let Body::Meta(body) = &self.0 else {
@@ -86,28 +65,8 @@ pub type LoadJob<'a> = Box<dyn FnOnce() + Send + 'a>;
 impl HashedPages {
     /// Hashes a page's records, and adds the page.
     pub fn push(&mut self, key: PageKey, page: Page) {
-        match &page.0 {
-            // Skip the metadata. Its hash is added when all pages have been loaded.
-            Body::Meta(_) => {}
-            Body::Tenants(leaf) => self.hash_leaf(key, leaf),
-            Body::Pools(leaf) => self.hash_leaf(key, leaf),
-            Body::Contents(leaf) => self.hash_leaf(key, leaf),
-            Body::Allocations(leaf) => self.hash_leaf(key, leaf),
-            Body::Texts(leaf) => self.hash_leaf(key, leaf),
-            Body::Events(leaf) => self.hash_leaf(key, leaf),
-            Body::Ended(leaf) => self.hash_leaf(key, leaf),
-            Body::Scopes(leaf) => self.hash_leaf(key, leaf),
-            Body::Suspects(leaf) => self.hash_leaf(key, leaf),
-            Body::Credentials(leaf) => self.hash_leaf(key, leaf),
-            Body::Classes(leaf) => self.hash_leaf(key, leaf),
-            Body::Replaced(leaf) => self.hash_leaf(key, leaf),
-        }
+        page.add_records_to_digest(key, &mut self.digest);
         self.pages.push((key, page));
-    }
-
-    fn hash_leaf<T: Serialize, const N: usize>(&mut self, key: PageKey, leaf: &LeafPage<T, N>) {
-        self.digest
-            .add_table(key.table, leaf.indexed_records(key.index));
     }
 }
 
@@ -119,55 +78,54 @@ impl fmt::Debug for HashedPages {
     }
 }
 
-/// The contents of a page: the metadata with the state's digest, or the records of one leaf.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum Body {
-    Meta(Box<(Meta, u128)>),
-    Tenants(Arc<TenantLeaf>),
-    Pools(Arc<PoolLeaf>),
-    Contents(Arc<PoolStatusLeaf>),
-    Allocations(Arc<AllocationLeaf>),
-    Texts(Arc<InternedStringLeaf>),
-    Events(Arc<EventLeaf>),
-    Ended(Arc<EndedAllocationLeaf>),
-    Scopes(Arc<ScopeLeaf>),
-    Suspects(Arc<SuspectLeaf>),
-    /// A page of tokens and bindings. Exists since state version 3.
-    Credentials(Arc<CredentialLeaf>),
-    /// A page of classes. Exists since state version 4.
-    Classes(Arc<ClassLeafPage>),
-    /// A page of the old records that changes have replaced. Exists since state version 6.
-    Replaced(Arc<LeafPage<Replaced, { size::REPLACED_PER_PAGE }>>),
-}
+macro_rules! define_pages {
+    ($($field:ident: $table:ident<$record:ty>, $body:ident, $id:ident = $number:literal, $size:ident = $count:literal, since $since:literal;)+) => {
+        /// The contents of a page: the metadata with the state's digest, or the records of one leaf.
+        #[derive(Debug, Clone, Serialize, Deserialize)]
+        pub(crate) enum Body {
+            Meta(Box<(Meta, u128)>),
+            $($body(Arc<LeafPage<$record, { table::$size }>>),)+
+        }
 
-/// The number of records per page in each table, chosen so that a page of typical records is below 16 KiB.
-pub(crate) mod size {
-    pub(crate) const TENANTS_PER_PAGE: usize = 8;
-    pub(crate) const POOLS_PER_PAGE: usize = 4;
-    pub(crate) const POOL_STATUSES_PER_PAGE: usize = 64;
-    pub(crate) const ALLOCATIONS_PER_PAGE: usize = 16;
-    pub(crate) const STRINGS_PER_PAGE: usize = 32;
-    pub(crate) const EVENTS_PER_PAGE: usize = 64;
-    pub(crate) const ENDED_ALLOCATIONS_PER_PAGE: usize = 16;
-    pub(crate) const SCOPES_PER_PAGE: usize = 32;
-    pub(crate) const SUSPECTS_PER_PAGE: usize = 32;
-    pub(crate) const CREDENTIALS_PER_PAGE: usize = 16;
-    pub(crate) const CLASSES_PER_PAGE: usize = 8;
-    pub(crate) const REPLACED_PER_PAGE: usize = 8;
-}
+        impl Page {
+            /// The first state version that has this kind of page. Its records may need a later one.
+            pub fn since(&self) -> u32 {
+                match self.0 {
+                    Body::Meta(_) => 1,
+                    $(Body::$body(_) => $since,)+
+                }
+            }
 
-pub(crate) type TenantLeaf = LeafPage<Tenant, { size::TENANTS_PER_PAGE }>;
-pub(crate) type PoolLeaf = LeafPage<Pool, { size::POOLS_PER_PAGE }>;
-pub(crate) type PoolStatusLeaf = LeafPage<Content, { size::POOL_STATUSES_PER_PAGE }>;
-pub(crate) type AllocationLeaf = LeafPage<Allocation, { size::ALLOCATIONS_PER_PAGE }>;
-pub(crate) type InternedStringLeaf = LeafPage<Arc<str>, { size::STRINGS_PER_PAGE }>;
-pub(crate) type EventLeaf = LeafPage<Event, { size::EVENTS_PER_PAGE }>;
-pub(crate) type EndedAllocationLeaf =
-    LeafPage<EndedAllocation, { size::ENDED_ALLOCATIONS_PER_PAGE }>;
-pub(crate) type ScopeLeaf = LeafPage<ReconcileScopeRecord, { size::SCOPES_PER_PAGE }>;
-pub(crate) type SuspectLeaf = LeafPage<SuspectedOrphan, { size::SUSPECTS_PER_PAGE }>;
-pub(crate) type CredentialLeaf = LeafPage<Credential, { size::CREDENTIALS_PER_PAGE }>;
-pub(crate) type ClassLeafPage = LeafPage<Class, { size::CLASSES_PER_PAGE }>;
+            fn add_records_to_digest(&self, key: PageKey, digest: &mut DigestSum) {
+                match &self.0 {
+                    // The hash of the metadata is added when all pages have been loaded.
+                    Body::Meta(_) => {}
+                    $(Body::$body(leaf) => digest.add_table(key.table, leaf.indexed_records(key.index)),)+
+                }
+            }
+        }
+
+        /// The pages of all tables in a snapshot.
+        #[derive(Debug, Clone)]
+        pub(crate) struct TablePages {
+            $(pub(crate) $field: CowPages<$record, { table::$size }>,)+
+        }
+
+        impl TablePages {
+            /// The digest, excluding the metadata record.
+            pub(crate) fn digest(&self) -> u128 {
+                let mut sum = DigestSum::default();
+                $(sum.add_table(table::$id, self.$field.iter());)+
+                sum.sum
+            }
+
+            fn changes_since(&self, epoch: u64) -> impl Iterator<Item = PageChange> + '_ {
+                iter::empty()$(.chain(page_changes_since(table::$id, &self.$field, epoch, Body::$body)))+
+            }
+        }
+    };
+}
+table::with_tables!(define_pages);
 
 impl<T: Serialize, const N: usize> Serialize for LeafPage<T, N> {
     /// Writes the records with their slots, and omits vacant slots.
@@ -212,18 +170,7 @@ pub struct Snapshot {
     pub(crate) epoch: u64,
     pub(crate) digest: u128,
     pub(crate) meta: Meta,
-    pub(crate) tenants: CowPages<Tenant, { size::TENANTS_PER_PAGE }>,
-    pub(crate) pools: CowPages<Pool, { size::POOLS_PER_PAGE }>,
-    pub(crate) pool_statuses: CowPages<Content, { size::POOL_STATUSES_PER_PAGE }>,
-    pub(crate) allocations: CowPages<Allocation, { size::ALLOCATIONS_PER_PAGE }>,
-    pub(crate) strings: CowPages<Arc<str>, { size::STRINGS_PER_PAGE }>,
-    pub(crate) events: CowPages<Event, { size::EVENTS_PER_PAGE }>,
-    pub(crate) ended: CowPages<EndedAllocation, { size::ENDED_ALLOCATIONS_PER_PAGE }>,
-    pub(crate) scopes: CowPages<ReconcileScopeRecord, { size::SCOPES_PER_PAGE }>,
-    pub(crate) suspects: CowPages<SuspectedOrphan, { size::SUSPECTS_PER_PAGE }>,
-    pub(crate) credentials: CowPages<Credential, { size::CREDENTIALS_PER_PAGE }>,
-    pub(crate) classes: CowPages<Class, { size::CLASSES_PER_PAGE }>,
-    pub(crate) replaced: CowPages<Replaced, { size::REPLACED_PER_PAGE }>,
+    pub(crate) tables: TablePages,
 }
 
 impl Snapshot {
@@ -241,25 +188,7 @@ impl Snapshot {
     /// million allocations.
     pub fn digest_recount(&self) -> u128 {
         let meta = RecordHasher::default().hash_record(table::META_TABLE_ID, 0, &self.meta);
-        self.records_digest().wrapping_add(meta)
-    }
-
-    /// The digest, excluding the metadata record.
-    pub(crate) fn records_digest(&self) -> u128 {
-        let mut sum = DigestSum::default();
-        sum.add_table(table::TENANTS_TABLE_ID, self.tenants.iter());
-        sum.add_table(table::POOLS_TABLE_ID, self.pools.iter());
-        sum.add_table(table::POOL_STATUS_TABLE_ID, self.pool_statuses.iter());
-        sum.add_table(table::ALLOCATIONS_TABLE_ID, self.allocations.iter());
-        sum.add_table(table::STRINGS_TABLE_ID, self.strings.iter());
-        sum.add_table(table::EVENTS_TABLE_ID, self.events.iter());
-        sum.add_table(table::ENDED_ALLOCATIONS_TABLE_ID, self.ended.iter());
-        sum.add_table(table::SCOPES_TABLE_ID, self.scopes.iter());
-        sum.add_table(table::SUSPECTS_TABLE_ID, self.suspects.iter());
-        sum.add_table(table::CREDENTIALS_TABLE_ID, self.credentials.iter());
-        sum.add_table(table::CLASSES_TABLE_ID, self.classes.iter());
-        sum.add_table(table::REPLACED_TABLE_ID, self.replaced.iter());
-        sum.sum
+        self.tables.digest().wrapping_add(meta)
     }
 
     /// The revision of the state in the snapshot.
@@ -283,79 +212,7 @@ impl Snapshot {
             index: 0,
         };
         let meta = Page(Body::Meta(Box::new((self.meta.clone(), self.digest))));
-        core::iter::once(PageChange::Put(meta_key, meta))
-            .chain(page_changes_since(
-                table::TENANTS_TABLE_ID,
-                &self.tenants,
-                epoch,
-                Body::Tenants,
-            ))
-            .chain(page_changes_since(
-                table::POOLS_TABLE_ID,
-                &self.pools,
-                epoch,
-                Body::Pools,
-            ))
-            .chain(page_changes_since(
-                table::POOL_STATUS_TABLE_ID,
-                &self.pool_statuses,
-                epoch,
-                Body::Contents,
-            ))
-            .chain(page_changes_since(
-                table::ALLOCATIONS_TABLE_ID,
-                &self.allocations,
-                epoch,
-                Body::Allocations,
-            ))
-            .chain(page_changes_since(
-                table::STRINGS_TABLE_ID,
-                &self.strings,
-                epoch,
-                Body::Texts,
-            ))
-            .chain(page_changes_since(
-                table::EVENTS_TABLE_ID,
-                &self.events,
-                epoch,
-                Body::Events,
-            ))
-            .chain(page_changes_since(
-                table::ENDED_ALLOCATIONS_TABLE_ID,
-                &self.ended,
-                epoch,
-                Body::Ended,
-            ))
-            .chain(page_changes_since(
-                table::SCOPES_TABLE_ID,
-                &self.scopes,
-                epoch,
-                Body::Scopes,
-            ))
-            .chain(page_changes_since(
-                table::SUSPECTS_TABLE_ID,
-                &self.suspects,
-                epoch,
-                Body::Suspects,
-            ))
-            .chain(page_changes_since(
-                table::CREDENTIALS_TABLE_ID,
-                &self.credentials,
-                epoch,
-                Body::Credentials,
-            ))
-            .chain(page_changes_since(
-                table::CLASSES_TABLE_ID,
-                &self.classes,
-                epoch,
-                Body::Classes,
-            ))
-            .chain(page_changes_since(
-                table::REPLACED_TABLE_ID,
-                &self.replaced,
-                epoch,
-                Body::Replaced,
-            ))
+        iter::once(PageChange::Put(meta_key, meta)).chain(self.tables.changes_since(epoch))
     }
 }
 

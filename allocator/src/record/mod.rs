@@ -16,6 +16,7 @@ mod meta;
 mod pool;
 mod replaced;
 mod suspect;
+pub(crate) mod table;
 mod tenant;
 
 pub(crate) use allocation::{Allocation, Claim, ClaimMarks, Extras, Holder, RequestedClaimFields};
@@ -49,20 +50,3 @@ pub(crate) type SuspectId = u32;
 pub(crate) type ClassId = u32;
 /// The id of a token's or binding's record.
 pub(crate) type CredentialId = u32;
-
-/// The numeric ids of the tables, as used in page keys and in the digest.
-pub(crate) mod table {
-    pub(crate) const META_TABLE_ID: u8 = 0;
-    pub(crate) const TENANTS_TABLE_ID: u8 = 1;
-    pub(crate) const POOLS_TABLE_ID: u8 = 2;
-    pub(crate) const POOL_STATUS_TABLE_ID: u8 = 3;
-    pub(crate) const ALLOCATIONS_TABLE_ID: u8 = 4;
-    pub(crate) const STRINGS_TABLE_ID: u8 = 5;
-    pub(crate) const EVENTS_TABLE_ID: u8 = 6;
-    pub(crate) const ENDED_ALLOCATIONS_TABLE_ID: u8 = 7;
-    pub(crate) const SCOPES_TABLE_ID: u8 = 8;
-    pub(crate) const SUSPECTS_TABLE_ID: u8 = 9;
-    pub(crate) const CREDENTIALS_TABLE_ID: u8 = 10;
-    pub(crate) const CLASSES_TABLE_ID: u8 = 11;
-    pub(crate) const REPLACED_TABLE_ID: u8 = 12;
-}

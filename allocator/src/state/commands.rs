@@ -3,11 +3,13 @@
 
 use alloc::boxed::Box;
 
+use alloc::vec::Vec;
+
 use crate::planted_bugs::{Bug, planted};
 use crate::rules::{self, VersionedRule};
 use crate::state::store::State;
 use crate::types::{
-    Activated, Answer, Command, Conditional, Envelope, EventKind, Name, Outcome, PlanChange,
+    Activated, Answer, Command, Conditional, Entry, Envelope, EventKind, Name, Outcome, PlanChange,
     PoolEdit, Position, Rejection, Stamp,
 };
 
@@ -58,13 +60,6 @@ use super::wall_time::{advance_clocks, force_wall_time_correction};
 /// Maximum number of events dropped at the end of an entry.
 pub(super) const EVENTS_DROPPED_PER_ENTRY_MAX: u64 = 256;
 
-/// Advances the clocks by the entry's stamp. Implements [`State::entry_begin`](crate::State::entry_begin).
-pub(super) fn entry_begin(store: &mut Store, at: Position, stamp: &Stamp) {
-    let mut txn = Txn::begin(store, RequestActor::NOBODY, None);
-    advance_clocks(&mut txn, at, stamp);
-    txn.finish();
-}
-
 /// Runs a command, and then trims the history. Implements [`State::command_apply`](crate::State::command_apply).
 pub(super) fn command_apply(store: &mut Store, envelope: &Envelope) -> Answer {
     let before = store.tables().events.next_sequence_number();
@@ -84,12 +79,36 @@ pub(super) fn command_apply(store: &mut Store, envelope: &Envelope) -> Answer {
     answer
 }
 
-/// Drops some events that exceed the retention limits. Implements [`State::entry_end`](crate::State::entry_end).
-pub(super) fn entry_end(store: &mut Store) {
-    store.drop_expired_events(EVENTS_DROPPED_PER_ENTRY_MAX);
-}
-
 impl State {
+    /// Applies an entry, and returns one result for each of its commands.
+    pub fn apply(&mut self, at: Position, entry: &Entry) -> Vec<Answer> {
+        self.entry_begin(at, &entry.stamp);
+        let answers = entry
+            .commands
+            .iter()
+            .map(|envelope| self.command_apply(envelope))
+            .collect();
+        self.entry_end();
+        answers
+    }
+
+    /// Begins an entry, and advances the clock.
+    pub fn entry_begin(&mut self, at: Position, stamp: &Stamp) {
+        let mut txn = Txn::begin(&mut self.store, RequestActor::NOBODY, None);
+        advance_clocks(&mut txn, at, stamp);
+        txn.finish();
+    }
+
+    /// Applies the next command of the entry.
+    pub fn command_apply(&mut self, envelope: &Envelope) -> Answer {
+        command_apply(&mut self.store, envelope)
+    }
+
+    /// Ends the entry. Drops some events that exceed the retention limits, so that they expire even without new events.
+    pub fn entry_end(&mut self) {
+        self.store.drop_expired_events(EVENTS_DROPPED_PER_ENTRY_MAX);
+    }
+
     /// The exact result that the command would have now. Changes nothing.
     pub fn dry_run(&mut self, envelope: &Envelope) -> Answer {
         let store = &mut self.store;

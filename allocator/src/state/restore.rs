@@ -65,17 +65,19 @@ pub struct Restored {
     pub bindings: Vec<Name>,
 }
 
-/// Restores the state, and raises its state version to `version`.
-/// Implements [`State::restore_to_version`](crate::State::restore_to_version).
-pub(super) fn restore_to_version(
-    store: &mut Store,
-    options: RestoreOptions,
-    version: u32,
-) -> Restored {
-    restore_with_tail(store, options, version, None)
-}
-
 impl State {
+    /// Turns a backup's state into the state of a cluster that has yet to form, with the newest state version and all
+    /// pools closed. Unless `options.keep_tokens` is set, all tokens are revoked, and a cluster that had access control
+    /// waits for its first token.
+    pub fn restore(&mut self, options: RestoreOptions) -> Restored {
+        self.restore_to_version(options, rules::NEWEST)
+    }
+
+    /// Like [`State::restore`], but behaves as the release whose newest state version is `version`.
+    pub fn restore_to_version(&mut self, options: RestoreOptions, version: u32) -> Restored {
+        restore_with_tail(&mut self.store, options, version, None)
+    }
+
     /// Like [`State::restore`], for the state of a continuous backup.
     pub fn restore_replayed(
         &mut self,

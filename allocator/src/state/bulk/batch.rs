@@ -12,9 +12,8 @@ use alloc::vec::Vec;
 use crate::record::{MemoryFootprint, network_config_footprint};
 use crate::rules::VersionedRule;
 use crate::state::find::{claim_find, resolve_pool_reference, tenant_find_or_reject};
-use crate::state::store::State;
-use crate::state::store::Store;
 use crate::state::store::txn::Txn;
+use crate::state::store::{State, Store};
 use crate::state::validation::{count_limit_check, invalid_field_rejection};
 use crate::state::views::effective_network_config;
 use crate::types::{

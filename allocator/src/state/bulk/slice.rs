@@ -14,10 +14,9 @@ use crate::record::{Pool, PoolId};
 use crate::state::find::{last_pool_change, pool_find_or_reject};
 use crate::state::pools::create::pool_create;
 use crate::state::pools::edit::pool_edit;
-use crate::state::store::State;
-use crate::state::store::Store;
 use crate::state::store::journal::NewEvent;
 use crate::state::store::txn::Txn;
+use crate::state::store::{State, Store};
 use crate::state::validation::{
     check_expected_revision, count_limit_check, plan_blocked_rejection,
 };

@@ -17,9 +17,8 @@ use crate::rules::VersionedRule;
 use crate::state::find::{containment_chains, pool_find_or_reject, tenant_find_or_reject};
 use crate::state::pools::delete::pool_delete_commit;
 use crate::state::pools::former_expiry::{expire_former_dhcp_ranges, reclaim_former_addresses};
-use crate::state::store::State;
-use crate::state::store::Store;
 use crate::state::store::txn::{RequestActor, Txn};
+use crate::state::store::{State, Store};
 use crate::state::views::pools::pool_view;
 use crate::state::views::{allocation_view, reservation_kind};
 use crate::types::{

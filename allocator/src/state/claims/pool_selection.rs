@@ -10,9 +10,8 @@ use crate::state::find::{
     is_child_of_referenced_pool, resolve_pool_or_alias, resolve_pools_for_block,
     tenant_and_pool_name, tenant_find_or_reject,
 };
-use crate::state::store::State;
-use crate::state::store::Store;
 use crate::state::store::pool_limit::{PoolLimit, is_within_pool_limit};
+use crate::state::store::{State, Store};
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{ClaimFrom, ClaimSpec, Name, Owner, PoolRef, PoolSelector, Rejection};
 

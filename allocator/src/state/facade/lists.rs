@@ -1,16 +1,9 @@
 //! The lists as pages of a listing, in which each object appears exactly once. See `state::reads::listing`.
 
 use crate::rules::VersionedRule;
-use crate::state::classes::reads::classes_list;
-use crate::state::history::changes::changes_list;
-use crate::state::history::search_order::seen_at;
 use crate::state::reads::listing::{ListStep, Lists};
-use crate::state::reads::search::{SearchCursor, Seen};
 use crate::state::store::State;
-use crate::types::{
-    ChangeFilter, ChangeView, ClassView, Cursor, EventId, LabelSelector, Listing, Name, Page,
-    PageError, Rejection,
-};
+use crate::types::{Cursor, Listing, Page, PageError, Rejection};
 
 impl State {
     /// Reads the page of a listing that follows the cursor `after`, or its first page. `read` selects the list, as in
@@ -52,17 +45,6 @@ impl State {
         self.store
             .is_rule_active(VersionedRule::ListingsKeepTheirOrder)
     }
-
-    /// Calls `see` with the place and the values that the search hit at `place` had at `revision`. Returns `None` if
-    /// the object had no place of its own then.
-    pub fn seen_at<T>(
-        &self,
-        place: SearchCursor,
-        revision: u64,
-        see: impl FnOnce(SearchCursor, &Seen<'_>) -> T,
-    ) -> Option<T> {
-        seen_at(&self.store, place, revision).map(|(place, seen)| see(place, &seen))
-    }
 }
 
 impl<'s> Lists<'s> {
@@ -80,31 +62,5 @@ impl<'s> Lists<'s> {
     /// The number of rows that the step has examined only because of writes during the listing.
     pub fn skipped_count(&self) -> usize {
         self.step.skipped_count()
-    }
-
-    /// The classes of a tenant whose labels match, by name.
-    ///
-    /// # Errors
-    /// [`Rejection::TenantNotFound`].
-    pub fn classes(
-        &self,
-        tenant: &Name,
-        labels: &LabelSelector,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Result<Page<ClassView, Name>, Rejection> {
-        let revision = self.step.listing().revision;
-        classes_list(self.step.store, tenant, labels, revision, after, limit)
-    }
-
-    /// Lists the changes after an event, or from the oldest. Examines at most 2,000 events.
-    pub fn changes(
-        &self,
-        filter: &ChangeFilter,
-        after: Option<&EventId>,
-        limit: usize,
-    ) -> Page<ChangeView, EventId> {
-        let revision = self.step.listing().revision;
-        changes_list(self.step.store, filter, revision, after, limit)
     }
 }

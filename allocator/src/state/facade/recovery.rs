@@ -1,12 +1,9 @@
-//! The restore of a backup, and the queries of the recovery that follows it.
+//! The queries of the recovery that follows a restore.
 
-use crate::rules;
 use crate::state::recovery::{
     awaits_first_token, has_roll_call, is_recovering, recovery_status, restore_that_lost,
 };
-use crate::state::restore::{
-    RestoreOptions, Restored, restorable_completeness, restore_to_version,
-};
+use crate::state::restore::restorable_completeness;
 use crate::state::store::State;
 use crate::types::{Completeness, Name, RecoveryView, Restore, RestoredTail};
 
@@ -48,18 +45,6 @@ impl State {
     /// cluster.
     pub fn awaits_first_token(&self) -> bool {
         awaits_first_token(&self.store)
-    }
-
-    /// Turns a backup's state into the state of a cluster that has yet to form, with the newest state version and all
-    /// pools closed. Unless `options.keep_tokens` is set, all tokens are revoked, and a cluster that had access control
-    /// waits for its first token.
-    pub fn restore(&mut self, options: RestoreOptions) -> Restored {
-        restore_to_version(&mut self.store, options, rules::NEWEST)
-    }
-
-    /// Like [`State::restore`], but behaves as the release whose newest state version is `version`.
-    pub fn restore_to_version(&mut self, options: RestoreOptions, version: u32) -> Restored {
-        restore_to_version(&mut self.store, options, version)
     }
 
     /// How complete a restore of this state would be, given the completeness of its backup, which is `None` for an

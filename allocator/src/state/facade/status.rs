@@ -1,6 +1,7 @@
 //! The queries of the state's counters, clock, settings and memory.
 
 use crate::clock::{Clock, Correction};
+use crate::state::claims::expiry::next_due_ms;
 use crate::state::settings::current_settings;
 use crate::state::store::State;
 use crate::types::{Activated, MemoryBudget, MemoryUse, Settings};
@@ -41,6 +42,12 @@ impl State {
         self.store.index().claims
     }
 
+    /// The log clock time of the next deadline of an allocation, an empty pool or a former DHCP range; `None` if there
+    /// is no deadline.
+    pub fn next_due_ms(&self) -> Option<u64> {
+        next_due_ms(&self.store)
+    }
+
     /// The current settings.
     pub fn settings(&self) -> Settings {
         current_settings(&self.store)
@@ -58,7 +65,7 @@ impl State {
 
     /// The memory budgets that the voters have reported, by node.
     pub fn memory_budgets(&self) -> &[MemoryBudget] {
-        self.store.memory_budgets()
+        &self.store.meta().memory_budgets
     }
 
     /// The memory budget that applies, which is the smallest; `None` if no voter has reported a budget.

@@ -16,9 +16,8 @@ use crate::state::find::{
 use crate::state::past_claims::events_of_revision;
 use crate::state::past_pools::{PoolAt, pool_at, pool_named_at, values_known_from};
 use crate::state::reads::page::ListPageBuilder;
-use crate::state::store::State;
-use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
+use crate::state::store::{State, Store};
 use crate::state::views::claims::claim_not_found_rejection;
 use crate::state::views::pools::pool_view_without_usage;
 use crate::types::{

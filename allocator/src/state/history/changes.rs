@@ -5,51 +5,52 @@ use alloc::vec::Vec;
 use crate::record::Event;
 use crate::state::find::LIST_ROWS_EXAMINED_MAX;
 use crate::state::past_claims::events_of_revision;
+use crate::state::reads::listing::Lists;
 use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
-use crate::state::store::State;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::state::views::requester_of_event;
 use crate::types::{ChangeFilter, ChangeView, EventId, EventKind, Name, Page, Succession};
 
 use super::events::{EventAllocation, event_allocation_record};
 use super::past_allocations::{event_record, succession_of_record};
 
-/// Lists the audit entries that match a filter, oldest first, up to `revision`.
-/// Implements [`Lists::changes`](crate::state::Lists::changes).
-pub(crate) fn changes_list(
-    store: &Store,
-    filter: &ChangeFilter,
-    revision: u64,
-    after: Option<&EventId>,
-    limit: usize,
-) -> Page<ChangeView, EventId> {
-    let ring = &store.tables().events;
-    let first = ring.partition_point(|event| {
-        after.is_some_and(|after| event.id() <= *after)
-            || filter.since_ms.is_some_and(|since| event.at_ms < since)
-    });
-    let mut builder = ListPageBuilder::new(limit.min(LIST_ROWS_EXAMINED_MAX));
-    let mut more = false;
-    for number in first..ring.next_sequence_number() {
-        let Some(event) = ring.get(number).filter(|event| event.revision <= revision) else {
-            break;
-        };
-        if builder.is_full() {
-            more = true;
-            break;
-        }
-        let text = |id| store.tables().text(id);
-        let is_wanted = passes_optional_filter(filter.tenant.as_ref(), |name| {
-            text(event.tenant) == name.as_str()
-        }) && passes_optional_filter(filter.actor.as_ref(), |actor| {
-            text(event.actor) == &**actor
+impl Lists<'_> {
+    /// Lists the changes after an event, or from the oldest. Examines at most 2,000 events.
+    pub fn changes(
+        &self,
+        filter: &ChangeFilter,
+        after: Option<&EventId>,
+        limit: usize,
+    ) -> Page<ChangeView, EventId> {
+        let (store, revision) = (self.step.store, self.step.listing().revision);
+        let ring = &store.tables().events;
+        let first = ring.partition_point(|event| {
+            after.is_some_and(|after| event.id() <= *after)
+                || filter.since_ms.is_some_and(|since| event.at_ms < since)
         });
-        builder.add_examined_row(
-            event.id(),
-            is_wanted.then(|| audit_change_view(store, event)),
-        );
+        let mut builder = ListPageBuilder::new(limit.min(LIST_ROWS_EXAMINED_MAX));
+        let mut more = false;
+        for number in first..ring.next_sequence_number() {
+            let Some(event) = ring.get(number).filter(|event| event.revision <= revision) else {
+                break;
+            };
+            if builder.is_full() {
+                more = true;
+                break;
+            }
+            let text = |id| store.tables().text(id);
+            let is_wanted = passes_optional_filter(filter.tenant.as_ref(), |name| {
+                text(event.tenant) == name.as_str()
+            }) && passes_optional_filter(filter.actor.as_ref(), |actor| {
+                text(event.actor) == &**actor
+            });
+            builder.add_examined_row(
+                event.id(),
+                is_wanted.then(|| audit_change_view(store, event)),
+            );
+        }
+        builder.into_page(more)
     }
-    builder.into_page(more)
 }
 
 impl State {

@@ -3,8 +3,7 @@
 use alloc::boxed::Box;
 
 use crate::record::{Allocation, Claim, EndedAllocation, Event, Extras};
-use crate::state::store::State;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::state::views::claims::{claim_view, ended_allocation_claim_view};
 use crate::types::{ClaimView, Compacted, EventId, EventView, Name, Page};
 

@@ -7,8 +7,7 @@ use crate::state::find::pool_find_or_reject;
 use crate::state::past_pools::{pool_named_at, values_known_from};
 use crate::state::reads::page::ListPageBuilder;
 use crate::state::space_moves::space_moves_in_revisions;
-use crate::state::store::State;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::state::views::interned_name;
 use crate::state::views::pools::pool_view_without_usage;
 use crate::types::{

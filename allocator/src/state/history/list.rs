@@ -19,8 +19,7 @@ use crate::state::reads::listing::ListStep;
 use crate::state::reads::listing::Lists;
 use crate::state::reads::page::{ListPageBuilder, passes_optional_filter};
 use crate::state::reads::pool_order::PoolOrder;
-use crate::state::store::State;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::state::views::interned_name;
 use crate::types::{HistoryFilter, HistoryKey, HoldingView, Name, Page, Prefix};
 

@@ -15,9 +15,8 @@ use crate::state::recovery::{is_confirmed_since_restore, lost_history_error};
 use crate::state::space_moves::{
     space_before_moves, space_moves_in_revisions, spaces_block_moved_through,
 };
-use crate::state::store::State;
-use crate::state::store::Store;
 use crate::state::store::index::edits::ReplacedKey;
+use crate::state::store::{State, Store};
 use crate::state::views::{allocation_start_requester, interned_name};
 use crate::types::{
     LookupView, Moment, Name, PastError, PastView, Prefix, Rejection, Restore, len_to_u64,

@@ -5,8 +5,7 @@ use core::iter;
 use core::ops::Range;
 
 use crate::cow_pages::CowPages;
-use crate::record::{EndedAllocation, EndedHolder, Replaced, low_32_bits};
-use crate::snapshot::size;
+use crate::record::{EndedAllocation, EndedHolder, Replaced, low_32_bits, table};
 use crate::state::find::tenant_name;
 use crate::state::past_claims::events_of_revision;
 use crate::state::reads::search::{Found, SearchCursor, Searched, Seen};
@@ -29,10 +28,10 @@ const STAGE_REPLACED: u8 = STAGE_KEPT + 2;
 #[derive(Debug)]
 pub struct SearchedHistory {
     ended: (
-        CowPages<EndedAllocation, { size::ENDED_ALLOCATIONS_PER_PAGE }>,
+        CowPages<EndedAllocation, { table::ENDED_ALLOCATIONS_PER_PAGE }>,
         Range<u64>,
     ),
-    replaced: (CowPages<Replaced, { size::REPLACED_PER_PAGE }>, Range<u64>),
+    replaced: (CowPages<Replaced, { table::REPLACED_PER_PAGE }>, Range<u64>),
 }
 
 impl SearchedHistory {

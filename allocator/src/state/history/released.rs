@@ -14,8 +14,7 @@ use crate::state::find::{
 use crate::state::past_pools::{pool_at, pool_named_at, pool_of_claim_at, values_known_from};
 use crate::state::pools::gateway_holders::is_current_gateway;
 use crate::state::space_moves::spaces_block_moved_through;
-use crate::state::store::State;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::state::validation::plan_blocked_rejection;
 use crate::state::views::claims::{claim_view_by_id, ended_claim_view};
 use crate::state::views::{allocation_view, interned_name};

@@ -1,8 +1,7 @@
 //! Reports how far back the retained history reaches, and by how much that falls short of the configured age.
 
 use crate::state::recovery::{lost_history_error, restore_that_lost};
-use crate::state::store::State;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::types::{Compacted, EventId, Reach};
 
 impl State {

@@ -8,7 +8,7 @@ use crate::state::past_pools::pool_at;
 use crate::state::reads::listing::Lists;
 use crate::state::reads::pool_order::changed_pools;
 use crate::state::reads::search::{SEARCH_STAGE_CLAIMS, SEARCH_STAGE_POOLS, SearchCursor, Seen};
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::types::{EventKind, Name};
 
 use super::past_allocations::{AllocationRecord, succession_of_record};
@@ -30,49 +30,55 @@ impl Lists<'_> {
     }
 }
 
-/// Implements [`State::seen_at`](crate::State::seen_at).
-pub(crate) fn seen_at(
-    store: &Store,
-    place: SearchCursor,
-    revision: u64,
-) -> Option<(SearchCursor, Seen<'_>)> {
-    let (record, index, table) = match place.table {
-        SEARCH_STAGE_POOLS => {
-            let now = store.tables().pools.get(place.index)?;
-            let (_, pool) = pool_at(store, place.index, revision)?;
-            return (now.created_revision <= revision).then(|| (place, Seen::of_pool(pool)));
-        }
-        SEARCH_STAGE_CLAIMS | STAGE_KEPT => {
-            let allocation = store.tables().allocations.get(place.index)?;
-            // The claim has taken the place of the block that it moved from.
-            if place.table == STAGE_KEPT && is_old_block_of_moved_claim(store, allocation) {
-                return None;
+impl State {
+    /// Calls `see` with the place and the values that the search hit at `place` had at `revision`. Returns `None` if
+    /// the object had no place of its own then.
+    pub fn seen_at<T>(
+        &self,
+        place: SearchCursor,
+        revision: u64,
+        see: impl FnOnce(SearchCursor, &Seen<'_>) -> T,
+    ) -> Option<T> {
+        let store = &self.store;
+        let (record, index, table) = match place.table {
+            SEARCH_STAGE_POOLS => {
+                let now = store.tables().pools.get(place.index)?;
+                let (_, pool) = pool_at(store, place.index, revision)?;
+                return (now.created_revision <= revision)
+                    .then(|| see(place, &Seen::of_pool(pool)));
             }
-            let record = ClaimRecord::live(allocation)?;
-            (record, place.index, SEARCH_STAGE_CLAIMS)
-        }
-        STAGE_ENDED => {
-            let ring = &store.tables().ended;
-            let ended = ring.get(sequence_number_at(place, ring.next_sequence_number()))?;
-            if ended.revision <= revision {
-                (
-                    ClaimRecord::ended(ended)?,
-                    last_id(store, ended)?,
-                    STAGE_KEPT,
-                )
-            } else if succession_of_record(store, AllocationRecord::Ended(ended)).is_none() {
-                let id = last_id(store, ended)?;
-                (ClaimRecord::ended(ended)?, id, SEARCH_STAGE_CLAIMS)
-            } else {
-                return None;
+            SEARCH_STAGE_CLAIMS | STAGE_KEPT => {
+                let allocation = store.tables().allocations.get(place.index)?;
+                // The claim has taken the place of the block that it moved from.
+                if place.table == STAGE_KEPT && is_old_block_of_moved_claim(store, allocation) {
+                    return None;
+                }
+                let record = ClaimRecord::live(allocation)?;
+                (record, place.index, SEARCH_STAGE_CLAIMS)
             }
-        }
-        _ => return None,
-    };
-    let then = claim_at(store, record, revision)?;
-    let index = then.id_before_move.unwrap_or(index);
-    let seen = Seen::of_claim(then.name, then.extras, then.block);
-    Some((SearchCursor { table, index }, seen))
+            STAGE_ENDED => {
+                let ring = &store.tables().ended;
+                let ended = ring.get(sequence_number_at(place, ring.next_sequence_number()))?;
+                if ended.revision <= revision {
+                    (
+                        ClaimRecord::ended(ended)?,
+                        last_id(store, ended)?,
+                        STAGE_KEPT,
+                    )
+                } else if succession_of_record(store, AllocationRecord::Ended(ended)).is_none() {
+                    let id = last_id(store, ended)?;
+                    (ClaimRecord::ended(ended)?, id, SEARCH_STAGE_CLAIMS)
+                } else {
+                    return None;
+                }
+            }
+            _ => return None,
+        };
+        let then = claim_at(store, record, revision)?;
+        let index = then.id_before_move.unwrap_or(index);
+        let seen = Seen::of_claim(then.name, then.extras, then.block);
+        Some(see(SearchCursor { table, index }, &seen))
+    }
 }
 
 /// The ID that an allocation had until it ended.

@@ -9,8 +9,7 @@ use crate::state::find::{
     LIST_ROWS_EXAMINED_MAX, pool_find, pool_find_or_reject, tenant_find_or_reject,
 };
 use crate::state::pools::aliases::pool_or_alias_view;
-use crate::state::store::State;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::state::views::pools::pool_view;
 use crate::state::views::tenant_view;
 use crate::types::{

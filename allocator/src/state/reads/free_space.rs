@@ -7,9 +7,8 @@ use crate::free::{CidrTrie, Wanted};
 use crate::state::find::{
     LIST_ROWS_EXAMINED_MAX, pool_by_name_or_full_alias, pools_by_name_or_alias,
 };
-use crate::state::store::State;
-use crate::state::store::Store;
 use crate::state::store::index::pool::PoolIndex;
+use crate::state::store::{State, Store};
 use crate::types::{
     Address, Count, Family, Name, Prefix, Rejection, add_counts, address_number, address_of_number,
 };

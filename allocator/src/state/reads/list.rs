@@ -1,4 +1,4 @@
-//! Gets and lists tenants, pools and claims.
+//! Gets and lists tenants, pools, claims and classes.
 //!
 //! Lists are paginated by key. Each call examines a bounded number of rows, so that no reader locks the state for long,
 //! and a page ends once it has [`PAGE_VIEW_BYTES`](crate::types::PAGE_VIEW_BYTES). A page can therefore be short, or
@@ -6,21 +6,23 @@
 
 use alloc::collections::BTreeSet;
 use alloc::format;
+use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::ordered_index::IndexKey;
 use crate::record::{Allocation, AllocationId, Claim, Pool, PoolId, TenantId};
+use crate::state::class_rules::lookup::class_find_or_reject;
+use crate::state::classes::reads::class_view;
 use crate::state::find::{claim_find, pools_by_name_or_alias, tenant_find_or_reject};
 use crate::state::pools::aliases::pool_or_alias_view;
 use crate::state::reads::listing::Lists;
-use crate::state::store::State;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::state::views::claims::{claim_not_found_rejection, claim_view, claim_view_by_id};
 use crate::state::views::pools::pool_view;
 use crate::state::views::tenant_view;
 use crate::types::{
-    Address, ClaimFilter, ClaimView, Family, Name, Owner, Page, Phase, PoolFilter, PoolPhase,
-    PoolView, Prefix, Rejection, TenantFilter, TenantView,
+    Address, ClaimFilter, ClaimView, ClassView, Family, LabelSelector, Name, Owner, Page, Phase,
+    PoolFilter, PoolPhase, PoolView, Prefix, Rejection, TenantFilter, TenantView,
 };
 
 use super::candidates::{
@@ -32,13 +34,28 @@ use super::listing::ListStep;
 use super::page::{ListPageBuilder, ListTenantScope, passes_optional_filter};
 use super::pool_order::PoolOrder;
 
-/// Returns the view of one tenant.
-/// Implements [`State::tenant`](crate::State::tenant).
-pub(crate) fn tenant_get(store: &Store, tenant: &Name) -> Result<TenantView, Rejection> {
-    Ok(tenant_view(store, tenant_find_or_reject(store, tenant)?))
-}
-
 impl State {
+    /// Returns the view of one tenant.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn tenant(&self, tenant: &Name) -> Result<TenantView, Rejection> {
+        Ok(tenant_view(
+            &self.store,
+            tenant_find_or_reject(&self.store, tenant)?,
+        ))
+    }
+
+    /// Returns the view of one class.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`], [`ClassRefusal::NotFound`](crate::types::ClassRefusal::NotFound).
+    pub fn class(&self, tenant: &Name, class: &Name) -> Result<ClassView, Rejection> {
+        let tenant = tenant_find_or_reject(&self.store, tenant)?;
+        let class = class_find_or_reject(&self.store, tenant, class)?;
+        Ok(class_view(&self.store, class))
+    }
+
     /// Lists the tenants that match a filter, in order of name.
     pub fn tenants(
         &self,
@@ -81,7 +98,7 @@ impl State {
                 None => break false,
                 Some(_) if builder.is_full() => break true,
                 Some(name) => {
-                    let tenant = tenant_get(&self.store, name).ok();
+                    let tenant = self.tenant(name).ok();
                     let passes =
                         |tenant: &TenantView| filter.labels.matches_labels(&tenant.spec.labels);
                     builder.add_examined_row(Name::clone(name), tenant.filter(passes));
@@ -414,4 +431,35 @@ pub(super) fn owner_matches_filter(
         && passes_optional_filter(prefix, |prefix| {
             owner.is_some_and(|owner| prefix.covers(owner))
         })
+}
+
+impl Lists<'_> {
+    /// The classes of a tenant whose labels match, by name.
+    ///
+    /// # Errors
+    /// [`Rejection::TenantNotFound`].
+    pub fn classes(
+        &self,
+        tenant: &Name,
+        labels: &LabelSelector,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Page<ClassView, Name>, Rejection> {
+        let (store, revision) = (self.step.store, self.step.listing().revision);
+        let ids = store
+            .index()
+            .classes
+            .classes_after(tenant_find_or_reject(store, tenant)?, after);
+        let mut ids = ids.filter(|id| {
+            let class = store.tables().class(*id);
+            class.created_revision <= revision && labels.matches_labels(&class.spec.labels)
+        });
+        let items = ids.by_ref().take(limit.max(1));
+        let items: Vec<ClassView> = items.map(|id| class_view(store, id)).collect();
+        let last = items.last().map(|class| class.spec.name.clone());
+        Ok(Page {
+            next: last.filter(|_| ids.next().is_some()),
+            items,
+        })
+    }
 }

@@ -5,8 +5,7 @@ use core::ops::ControlFlow;
 use crate::record::{Allocation, AllocationId, Claim, Holder, Pool, TenantId};
 use crate::state::find::{containment_chains, tenant_find_or_reject};
 use crate::state::reads::listing::Lists;
-use crate::state::store::State;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::state::views::allocation_view;
 use crate::types::{
     AllocationFilter, AllocationKey, AllocationView, Name, Page, Prefix, Rejection,

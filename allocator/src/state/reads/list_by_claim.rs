@@ -4,9 +4,8 @@ use crate::ordered_index::IndexKey;
 use crate::record::{AllocationId, TenantId};
 use crate::state::find::{claim_find, tenant_find_or_reject};
 use crate::state::reads::listing::Lists;
-use crate::state::store::State;
-use crate::state::store::Store;
 use crate::state::store::keys::grace_block_name_key;
+use crate::state::store::{State, Store};
 use crate::state::views::claims::claim_view_by_id;
 use crate::types::{ClaimBlock, ClaimView, Name, Page, Rejection, ViewBytes};
 

@@ -13,8 +13,7 @@ use crate::planted_bugs::{Bug, planted};
 use crate::record::{Allocation, AllocationId, Holder, Lifecycle, Pool};
 use crate::state::past_claims::{ClaimRecord, claim_at};
 use crate::state::recovery::restore_that_lost;
-use crate::state::store::State;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::types::{EventId, Listing, PageError, Prefix};
 
 /// The lists of a state, for one step of a listing. Call one of them, once.

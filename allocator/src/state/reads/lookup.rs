@@ -7,8 +7,7 @@ use crate::state::find::{
     LIST_ROWS_EXAMINED_MAX, containment_chain, cross_tenant_allocations_in, tenant_and_pool_name,
     tenant_find_or_reject,
 };
-use crate::state::store::State;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::state::views::claims::claim_view;
 use crate::state::views::{allocation_start_requester, allocation_view};
 use crate::types::{LookupView, Name, Prefix, Rejection};

@@ -10,8 +10,7 @@ use crate::state::find::{
 };
 use crate::state::layout::shortest_prefix_length;
 use crate::state::pools::constraints::check_family_matches_pool;
-use crate::state::store::State;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::state::validation::invalid_field_rejection;
 use crate::types::{
     Address, Family, MapKind, MapRun, MapView, Name, Prefix, Rejection, address_number,

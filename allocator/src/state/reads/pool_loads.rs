@@ -5,7 +5,7 @@ use core::ops::ControlFlow;
 
 use crate::record::PoolId;
 use crate::rules::VersionedRule;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::state::views::pools::{
     default_block_counts, fragmentation_e4, pool_address_capacity, pool_fullness, utilization_e4,
 };
@@ -52,23 +52,25 @@ impl ViewBytes for PoolLoad {
     }
 }
 
-/// Lists the figures of all pools, by tenant and name.
-/// Implements [`State::pool_loads`](crate::State::pool_loads).
-pub(crate) fn pool_loads(
-    store: &Store,
-    after: Option<&TenantKey<Name>>,
-    limit: usize,
-) -> Page<PoolLoad, TenantKey<Name>> {
-    list_across_tenants(store, after, limit, |tenant, after, builder| {
-        for id in pools_after(store, tenant, after) {
-            if builder.is_full() {
-                return ControlFlow::Break(());
+impl State {
+    /// Lists the usage figures of all tenants' pools, for the metrics, in order of tenant name and pool name.
+    pub fn pool_loads(
+        &self,
+        after: Option<&TenantKey<Name>>,
+        limit: usize,
+    ) -> Page<PoolLoad, TenantKey<Name>> {
+        let store = &self.store;
+        list_across_tenants(store, after, limit, |tenant, after, builder| {
+            for id in pools_after(store, tenant, after) {
+                if builder.is_full() {
+                    return ControlFlow::Break(());
+                }
+                let load = pool_load(store, id);
+                builder.add_examined_row(load.name.clone(), Some(load));
             }
-            let load = pool_load(store, id);
-            builder.add_examined_row(load.name.clone(), Some(load));
-        }
-        ControlFlow::Continue(())
-    })
+            ControlFlow::Continue(())
+        })
+    }
 }
 
 fn pool_load(store: &Store, id: PoolId) -> PoolLoad {

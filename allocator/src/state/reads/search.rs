@@ -7,8 +7,9 @@ use alloc::boxed::Box;
 use core::hash::Hash;
 
 use crate::cow_pages::CowPages;
-use crate::record::{Allocation, Claim, Extras, PackedLabels, Pool, PoolBlock, Tenant, TenantId};
-use crate::snapshot::size;
+use crate::record::{
+    Allocation, Claim, Extras, PackedLabels, Pool, PoolBlock, Tenant, TenantId, table,
+};
 use crate::state::find::{claim_find, is_old_block_of_moved_claim, tenant_find_or_reject};
 use crate::state::store::State;
 use crate::state::views::claims::claim_view;
@@ -16,7 +17,7 @@ use crate::state::views::pools::pool_view;
 use crate::state::views::tenant_view;
 use crate::types::{Labels, Name, Owner, Prefix, Rejection, ViewBytes};
 
-use super::search_scope::SearchScope;
+use super::search_scope::{SearchScope, narrow_search, search_size};
 
 pub use ipam_types::search::{Found, SearchCursor};
 
@@ -131,12 +132,27 @@ const _: () = assert!(SearchCursor::FIRST_PAST.table == SEARCH_STAGE_CLAIMS + 1)
 pub struct Searched {
     pub(crate) tenant: Option<TenantId>,
     pub(crate) scope: SearchScope,
-    tenants: CowPages<Tenant, { size::TENANTS_PER_PAGE }>,
-    pools: CowPages<Pool, { size::POOLS_PER_PAGE }>,
-    pub(crate) allocations: CowPages<Allocation, { size::ALLOCATIONS_PER_PAGE }>,
+    tenants: CowPages<Tenant, { table::TENANTS_PER_PAGE }>,
+    pools: CowPages<Pool, { table::POOLS_PER_PAGE }>,
+    pub(crate) allocations: CowPages<Allocation, { table::ALLOCATIONS_PER_PAGE }>,
 }
 
 impl State {
+    /// Finds up to `count` more of the records that belong to the tenant of `searched`. Returns `true` once all are
+    /// found; from then on, the search skips other tenants' records without reading them.
+    pub fn narrow_search(&self, searched: &mut Searched, count: usize) -> bool {
+        narrow_search(&self.store, &mut searched.scope, count)
+    }
+
+    /// About how many records a search examines, in a tenant or in all tenants.
+    ///
+    /// # Errors
+    /// The tenant does not exist.
+    pub fn search_size(&self, tenant: Option<&Name>) -> Result<u64, Rejection> {
+        let tenant = tenant.map(|name| tenant_find_or_reject(&self.store, name));
+        Ok(search_size(&self.store, tenant.transpose()?))
+    }
+
     /// Takes a snapshot for a search. Tenants themselves are found only in a search across all tenants.
     ///
     /// # Errors

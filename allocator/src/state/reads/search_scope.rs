@@ -51,7 +51,6 @@ enum IndexPosition {
 struct SlotSet(Vec<u64>);
 
 /// The number of pools and claims of a tenant or, for all tenants, the number of slots.
-/// Implements [`State::search_size`](crate::State::search_size).
 pub(crate) fn search_size(store: &Store, tenant: Option<TenantId>) -> u64 {
     match tenant.and_then(|id| store.index().tenant_usage(id)) {
         Some(usage) => usage.pools.saturating_add(usage.claims),
@@ -65,7 +64,6 @@ fn slot_count(store: &Store) -> u64 {
 }
 
 /// Adds up to `count` slots to a scope, and returns whether it is complete.
-/// Implements [`State::narrow_search`](crate::State::narrow_search).
 pub(crate) fn narrow_search(store: &Store, scope: &mut SearchScope, count: usize) -> bool {
     let Some(own) = &mut scope.own else {
         return true;

@@ -4,8 +4,7 @@ use alloc::vec::Vec;
 
 use crate::record::PoolId;
 use crate::state::find::pool_by_name_or_full_alias;
-use crate::state::store::State;
-use crate::state::store::Store;
+use crate::state::store::{State, Store};
 use crate::state::views::pools::{pool_address_capacity, pool_fullness, utilization_e4};
 use crate::types::{Name, Prefix, Rejection, TreeNode, len_to_u64};
 

@@ -43,7 +43,7 @@ impl Store {
         record: &T,
     ) {
         self.memory
-            .add_or_remove_record(table, record, AddOrRemove::Add);
+            .add_or_remove_record(table, record.footprint(), AddOrRemove::Add);
         self.digest_sum = self
             .digest_sum
             .wrapping_add(self.hasher.hash_record(table, index, record));
@@ -57,7 +57,7 @@ impl Store {
         record: &T,
     ) {
         self.memory
-            .add_or_remove_record(table, record, AddOrRemove::Remove);
+            .add_or_remove_record(table, record.footprint(), AddOrRemove::Remove);
         self.digest_sum = self
             .digest_sum
             .wrapping_sub(self.hasher.hash_record(table, index, record));

@@ -1,6 +1,6 @@
 //! Running totals of the estimated memory of all records, updated with each write.
 
-use crate::record::{MemoryFootprint, table};
+use crate::record::table;
 use crate::types::{MemoryBudget, MemoryUse};
 
 use super::Store;
@@ -10,7 +10,7 @@ use super::tables::Tables;
 /// The memory from which a claim counts as large. A claim with the largest selector takes more than 1 MiB.
 const LARGE_CLAIM_BYTES: u64 = 64 << 10;
 
-/// The state's estimated memory in bytes, as sums of the records' [`MemoryFootprint`]s.
+/// The state's estimated memory in bytes, as sums of the records' footprints.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct MemoryCounts {
     /// The bytes of tenants, pools, classes, allocations, scopes, suspects and credentials.
@@ -27,28 +27,14 @@ impl MemoryCounts {
     /// Computes the totals from all records in the tables.
     pub(crate) fn from_tables(tables: &Tables) -> Self {
         let mut counts = Self::default();
-        counts.add_records(table::TENANTS_TABLE_ID, tables.tenants.iter());
-        counts.add_records(table::POOLS_TABLE_ID, tables.pools.iter());
-        counts.add_records(table::POOL_STATUS_TABLE_ID, tables.pool_statuses.iter());
-        counts.add_records(table::ALLOCATIONS_TABLE_ID, tables.allocations.iter());
-        counts.add_records(table::STRINGS_TABLE_ID, tables.strings.iter());
-        counts.add_records(table::EVENTS_TABLE_ID, tables.events.iter());
-        counts.add_records(table::ENDED_ALLOCATIONS_TABLE_ID, tables.ended.iter());
-        counts.add_records(table::SCOPES_TABLE_ID, tables.scopes.iter());
-        counts.add_records(table::SUSPECTS_TABLE_ID, tables.suspects.iter());
-        counts.add_records(table::CREDENTIALS_TABLE_ID, tables.credentials.iter());
-        counts.add_records(table::CLASSES_TABLE_ID, tables.classes.iter());
-        counts.add_records(table::REPLACED_TABLE_ID, tables.replaced.iter());
+        tables.visit_footprints(|table, bytes| {
+            counts.add_or_remove_record(table, bytes, AddOrRemove::Add);
+        });
         counts
     }
 
-    /// Counts a record that is added or removed.
-    pub(crate) fn add_or_remove_record(
-        &mut self,
-        table: u8,
-        record: &impl MemoryFootprint,
-        step: AddOrRemove,
-    ) {
+    /// Counts a record of `bytes` that is added or removed.
+    pub(crate) fn add_or_remove_record(&mut self, table: u8, bytes: u64, step: AddOrRemove) {
         let sum = match table {
             table::STRINGS_TABLE_ID => &mut self.texts_bytes,
             table::EVENTS_TABLE_ID
@@ -56,7 +42,6 @@ impl MemoryCounts {
             | table::REPLACED_TABLE_ID => &mut self.history_bytes,
             _ => &mut self.objects_bytes,
         };
-        let bytes = record.footprint();
         step.apply_to_counter(sum, bytes);
         if bytes >= LARGE_CLAIM_BYTES
             && matches!(
@@ -74,16 +59,6 @@ impl MemoryCounts {
             history_bytes: self.history_bytes,
         }
     }
-
-    fn add_records<'a, I, T: MemoryFootprint + 'a>(
-        &mut self,
-        table: u8,
-        records: impl Iterator<Item = (I, &'a T)>,
-    ) {
-        for (_, record) in records {
-            self.add_or_remove_record(table, record, AddOrRemove::Add);
-        }
-    }
 }
 
 /// A raised memory alarm, with the objects' memory use and limit at the start of the current command.
@@ -99,14 +74,9 @@ impl Store {
         self.memory.to_memory_use()
     }
 
-    /// Returns the voters' budgets. Implements [`State::memory_budgets`](crate::State::memory_budgets).
-    pub(crate) fn memory_budgets(&self) -> &[MemoryBudget] {
-        &self.meta.memory_budgets
-    }
-
     /// Returns the smallest budget. Implements [`State::memory_budget`](crate::State::memory_budget).
     pub(crate) fn memory_budget(&self) -> Option<MemoryBudget> {
-        let budgets = self.memory_budgets().iter().copied();
+        let budgets = self.meta.memory_budgets.iter().copied();
         budgets.min_by_key(|budget| budget.bytes)
     }
 }

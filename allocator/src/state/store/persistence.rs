@@ -3,56 +3,35 @@
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::cow_pages::LeafPage;
 use crate::ordered_index::IndexKey;
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{Holder, InternedStringId, Meta, table};
 use crate::snapshot::{Body, HashedPages, LoadError, LoadJob, Page, PageKey, Snapshot};
 
-use super::Store;
 use super::index::StateIndexes;
 use super::index::edits::EditIndex;
 use super::index::ended::EndedAllocationIndex;
 use super::interner::{StringInterner, slot_to_string_id};
 use super::memory::MemoryCounts;
 use super::tables::{InconsistencyReason, Tables};
+use super::{State, Store};
 
-impl Store {
-    /// Takes a snapshot, and starts a new epoch. Implements [`State::snapshot`](crate::State::snapshot).
-    pub(crate) fn snapshot(&mut self) -> Snapshot {
-        let snapshot = self.current_snapshot();
-        self.epoch = self.epoch.saturating_add(1);
+impl State {
+    /// Takes a snapshot between two entries, in microseconds at any size. While the snapshot exists, pages are copied
+    /// before they change.
+    pub fn snapshot(&mut self) -> Snapshot {
+        let snapshot = self.store.current_snapshot();
+        self.store.epoch = self.store.epoch.saturating_add(1);
         snapshot
     }
 
-    pub(crate) fn current_snapshot(&self) -> Snapshot {
-        Snapshot {
-            epoch: self.epoch,
-            digest: self.digest(),
-            meta: self.current_meta_record(),
-            tenants: self.tables.tenants.snapshot_pages(),
-            pools: self.tables.pools.snapshot_pages(),
-            pool_statuses: self.tables.pool_statuses.snapshot_pages(),
-            allocations: self.tables.allocations.snapshot_pages(),
-            strings: self.tables.strings.snapshot_pages(),
-            events: self.tables.events.snapshot_pages(),
-            ended: self.tables.ended.snapshot_pages(),
-            scopes: self.tables.scopes.snapshot_pages(),
-            suspects: self.tables.suspects.snapshot_pages(),
-            credentials: self.tables.credentials.snapshot_pages(),
-            classes: self.tables.classes.snapshot_pages(),
-            replaced: self.tables.replaced.snapshot_pages(),
-        }
-    }
-
-    /// Builds a store and its indexes from a snapshot's pages, on this thread.
-    /// Implements [`State::from_pages`](crate::State::from_pages).
-    pub(crate) fn from_pages(
-        pages: impl IntoIterator<Item = (PageKey, Page)>,
-    ) -> Result<Self, LoadError> {
+    /// Builds a state from the pages of one snapshot, in any order. Rebuilds the indexes and verifies the digest.
+    ///
+    /// # Errors
+    /// [`LoadError`]: a page is missing, duplicated or corrupt.
+    pub fn from_pages(pages: impl IntoIterator<Item = (PageKey, Page)>) -> Result<Self, LoadError> {
         let mut hashed = HashedPages::default();
         for (key, page) in pages {
             hashed.push(key, page);
@@ -61,13 +40,16 @@ impl Store {
         Self::from_hashed_pages(Vec::from([hashed]), &run_in_turn)
     }
 
-    /// Builds a store from a snapshot's pages, and lets `run_jobs` build its indexes.
-    /// Implements [`State::from_hashed_pages`](crate::State::from_hashed_pages).
-    pub(crate) fn from_hashed_pages(
+    /// Like [`Self::from_pages`], for a caller that has threads. `parts` together have each page once. `run_jobs` must
+    /// run all jobs that it gets before it returns, in any order or in parallel.
+    ///
+    /// # Errors
+    /// [`LoadError`]: a page is missing, duplicated or corrupt.
+    pub fn from_hashed_pages(
         parts: Vec<HashedPages>,
         run_jobs: &dyn Fn(Vec<LoadJob<'_>>),
     ) -> Result<Self, LoadError> {
-        let mut store = Self::new();
+        let mut store = Store::new();
         let mut counters = None;
         store.digest_sum = (parts.iter()).fold(0, |sum, part| part.digest.sum.wrapping_add(sum));
         for (key, page) in parts.into_iter().flat_map(|part| part.pages) {
@@ -82,7 +64,7 @@ impl Store {
                             })
                     .then_some(())
                 }
-                body => store.insert_loaded_page(key, body),
+                body => store.tables.insert_loaded_page(key, body),
             };
             placed.ok_or(LoadError::PageMisplaced(key))?;
         }
@@ -99,7 +81,18 @@ impl Store {
         if planted(Bug::LeaseForgotten) {
             store.inject_lease_forgotten_bug();
         }
-        Ok(store)
+        Ok(Self { store })
+    }
+}
+
+impl Store {
+    pub(crate) fn current_snapshot(&self) -> Snapshot {
+        Snapshot {
+            epoch: self.epoch,
+            digest: self.digest(),
+            meta: self.current_meta_record(),
+            tables: self.tables.snapshot_pages(),
+        }
     }
 
     /// The planted bug `LeaseForgotten`: removes one live allocation from the indexes of deadlines.
@@ -112,49 +105,6 @@ impl Store {
             .find(|id| tables.allocation(*id).grace_period().is_none());
         if let Some(id) = first {
             lifecycle.remove(id, tables.allocation(id));
-        }
-    }
-
-    fn insert_loaded_page(&mut self, key: PageKey, body: Body) -> Option<()> {
-        let tables = &mut self.tables;
-        match (key.table, body) {
-            (table::TENANTS_TABLE_ID, Body::Tenants(leaf)) => tables
-                .tenants
-                .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
-            (table::POOLS_TABLE_ID, Body::Pools(leaf)) => tables
-                .pools
-                .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
-            (table::POOL_STATUS_TABLE_ID, Body::Contents(leaf)) => tables
-                .pool_statuses
-                .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
-            (table::ALLOCATIONS_TABLE_ID, Body::Allocations(leaf)) => tables
-                .allocations
-                .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
-            (table::STRINGS_TABLE_ID, Body::Texts(leaf)) => tables
-                .strings
-                .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
-            (table::EVENTS_TABLE_ID, Body::Events(leaf)) => tables
-                .events
-                .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
-            (table::ENDED_ALLOCATIONS_TABLE_ID, Body::Ended(leaf)) => tables
-                .ended
-                .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
-            (table::SCOPES_TABLE_ID, Body::Scopes(leaf)) => tables
-                .scopes
-                .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
-            (table::SUSPECTS_TABLE_ID, Body::Suspects(leaf)) => tables
-                .suspects
-                .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
-            (table::CREDENTIALS_TABLE_ID, Body::Credentials(leaf)) => tables
-                .credentials
-                .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
-            (table::CLASSES_TABLE_ID, Body::Classes(leaf)) => tables
-                .classes
-                .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
-            (table::REPLACED_TABLE_ID, Body::Replaced(leaf)) => tables
-                .replaced
-                .insert_loaded_leaf(key.index, mark_leaf_loaded(leaf)),
-            _ => None,
         }
     }
 
@@ -328,12 +278,4 @@ pub(crate) fn build_history_indexes(
         }
     }
     Ok(())
-}
-
-/// Marks a leaf as loaded. A page that was just decoded is not shared, so this does not copy it.
-fn mark_leaf_loaded<T: Clone, const N: usize>(
-    mut leaf: Arc<LeafPage<T, N>>,
-) -> Arc<LeafPage<T, N>> {
-    Arc::make_mut(&mut leaf).mark_loaded();
-    leaf
 }

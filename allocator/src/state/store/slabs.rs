@@ -10,7 +10,6 @@ use crate::record::{
     Allocation, Class, Content, Credential, MemoryFootprint, Pool, ReconcileScopeRecord,
     SuspectedOrphan, Tenant, table,
 };
-use crate::snapshot::size;
 
 use super::Store;
 use super::tables::Tables;
@@ -24,10 +23,10 @@ pub(super) trait SlabRecord<const N: usize>: Clone + Serialize + MemoryFootprint
 
 macro_rules! slab_records {
     ($($record:ty: $table:ident, $id:ident, $per_page:ident;)+) => {$(
-        impl SlabRecord<{ size::$per_page }> for $record {
+        impl SlabRecord<{ table::$per_page }> for $record {
             const TABLE_ID: u8 = table::$id;
 
-            fn table(tables: &mut Tables) -> &mut Slab<Self, { size::$per_page }> {
+            fn table(tables: &mut Tables) -> &mut Slab<Self, { table::$per_page }> {
                 &mut tables.$table
             }
         }

@@ -3,7 +3,7 @@
 //! A command that changes a pool's allocations or settings must call `mark_allocations_changed` (invariant 26). The store
 //! does not call it by itself, because the order of writes is part of the digest that all releases must agree on.
 
-use crate::record::{Content, Pool, PoolBlock, PoolId, table};
+use crate::record::{Content, Pool, PoolBlock, PoolId};
 use crate::rules::VersionedRule;
 use crate::state::layout::unusable_addresses;
 use crate::types::{Address, Count, DNS_ENTRIES_MAX, Family, Prefix, Strategy, len_to_u64};
@@ -103,32 +103,13 @@ impl Store {
         before: Option<Content>,
         content: Option<Content>,
     ) {
-        let index = u64::from(pool);
         let record = self.tables.pool(pool);
         let step = (
             record.delete_at_ms(before.as_ref()),
             record.delete_at_ms(content.as_ref()),
         );
         self.index.update_empty_pool_deadline(pool, step);
-        if let Some(before) = &before {
-            self.subtract_from_digest_and_memory(table::POOL_STATUS_TABLE_ID, index, before);
-        }
-        if let Some(content) = &content {
-            self.add_to_digest_and_memory(table::POOL_STATUS_TABLE_ID, index, content);
-        }
-        match (before, content) {
-            (None, None) => {}
-            (None, Some(content)) => self
-                .tables
-                .pool_statuses
-                .insert_at(pool, content, self.epoch),
-            (Some(_), Some(content)) => {
-                self.tables.pool_statuses.replace(pool, content, self.epoch);
-            }
-            (Some(_), None) => {
-                self.tables.pool_statuses.remove(pool, self.epoch);
-            }
-        }
+        self.exchange_record(pool, content);
         self.record_undo(UndoEntry::PoolContentSet(pool, before));
     }
 

@@ -6,34 +6,53 @@ use alloc::vec::Vec;
 use crate::cow_pages::{PagedQueue, Slab};
 use crate::ordered_index::IndexKey;
 use crate::record::{
-    Allocation, AllocationId, Class, ClassId, Content, Credential, EndedAllocation, Event,
-    InternedStringId, Pool, PoolId, ReconcileScopeId, ReconcileScopeRecord, Replaced, SuspectId,
-    SuspectedOrphan, Tenant, TenantId,
+    Allocation, AllocationId, Class, ClassId, InternedStringId, MemoryFootprint, Pool, PoolId,
+    ReconcileScopeId, ReconcileScopeRecord, SuspectId, SuspectedOrphan, Tenant, TenantId, table,
 };
-use crate::snapshot::size;
+use crate::snapshot::{Body, PageKey, TablePages};
 
 use super::keys::{
     allocation_claim_key, grace_block_holder_key, grace_block_name_key, next_deadline_key,
     pool_expiry_key, pool_key, scope_key, suspect_key, tenant_key,
 };
 
-/// The tables of records.
-#[derive(Debug, Default)]
-pub(crate) struct Tables {
-    pub(crate) tenants: Slab<Tenant, { size::TENANTS_PER_PAGE }>,
-    pub(crate) pools: Slab<Pool, { size::POOLS_PER_PAGE }>,
-    /// The status of each pool, under the pool's id.
-    pub(crate) pool_statuses: Slab<Content, { size::POOL_STATUSES_PER_PAGE }>,
-    pub(crate) allocations: Slab<Allocation, { size::ALLOCATIONS_PER_PAGE }>,
-    pub(crate) strings: Slab<Arc<str>, { size::STRINGS_PER_PAGE }>,
-    pub(crate) events: PagedQueue<Event, { size::EVENTS_PER_PAGE }>,
-    pub(crate) ended: PagedQueue<EndedAllocation, { size::ENDED_ALLOCATIONS_PER_PAGE }>,
-    pub(crate) scopes: Slab<ReconcileScopeRecord, { size::SCOPES_PER_PAGE }>,
-    pub(crate) suspects: Slab<SuspectedOrphan, { size::SUSPECTS_PER_PAGE }>,
-    pub(crate) credentials: Slab<Credential, { size::CREDENTIALS_PER_PAGE }>,
-    pub(crate) classes: Slab<Class, { size::CLASSES_PER_PAGE }>,
-    pub(crate) replaced: PagedQueue<Replaced, { size::REPLACED_PER_PAGE }>,
+macro_rules! define_tables {
+    ($($field:ident: $table:ident<$record:ty>, $body:ident, $id:ident = $number:literal, $size:ident = $count:literal, since $since:literal;)+) => {
+        /// The tables of records.
+        #[derive(Debug, Default)]
+        pub(crate) struct Tables {
+            $(pub(crate) $field: $table<$record, { table::$size }>,)+
+        }
+
+        impl Tables {
+            pub(super) fn snapshot_pages(&self) -> TablePages {
+                TablePages {
+                    $($field: self.$field.snapshot_pages(),)+
+                }
+            }
+
+            /// Inserts a page of a snapshot. Returns `None` if the page is there already, or does not match its key.
+            pub(super) fn insert_loaded_page(&mut self, key: PageKey, body: Body) -> Option<()> {
+                match (key.table, body) {
+                    $((table::$id, Body::$body(mut leaf)) => {
+                        // A page that was just decoded is not shared, so this does not copy it.
+                        Arc::make_mut(&mut leaf).mark_loaded();
+                        self.$field.insert_loaded_leaf(key.index, leaf)
+                    })+
+                    _ => None,
+                }
+            }
+
+            /// Calls `visit` with the table's ID and the memory footprint of every record.
+            pub(super) fn visit_footprints(&self, mut visit: impl FnMut(u8, u64)) {
+                $(for (_, record) in self.$field.iter() {
+                    visit(table::$id, record.footprint());
+                })+
+            }
+        }
+    };
 }
+table::with_tables!(define_tables);
 
 /// The records that one swap stores, by id. `None` removes the record with that id. Each id appears once.
 #[derive(Debug, Default)]

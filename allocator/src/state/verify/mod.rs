@@ -22,7 +22,6 @@ use crate::record::{Allocation, AllocationId, Holder, Pool, PoolId, TenantId};
 use crate::snapshot::{LoadError, Snapshot};
 use crate::types::{Count, EventId, EventKind, Name, Phase, Prefix, Usage, add_counts, len_to_u64};
 
-use super::store::Store;
 use super::store::index::credentials::CredentialIndex;
 use super::store::index::edits::EditIndex;
 use super::store::index::ended::EndedAllocationIndex;
@@ -31,6 +30,7 @@ use super::store::index::usage::{AddOrRemove, PoolUsage, SubtreeUsage};
 use super::store::interner::{StringInterner, slot_to_string_id};
 use super::store::memory::MemoryCounts;
 use super::store::persistence::build_history_indexes;
+use super::store::{State, Store};
 use classes::verify_classes;
 use dhcp::verify_dhcp_ranges;
 use gateways::{verify_gateways, verify_next_hops};
@@ -84,52 +84,75 @@ pub(crate) fn check_invariant(
 /// The allocations of each pool.
 pub(crate) type AllocationsByPool<'a> = BTreeMap<PoolId, Vec<(AllocationId, &'a Allocation)>>;
 
-/// Checks that a snapshot's pages load into the same state (invariant 12), and verifies that state.
-pub(super) fn verify_snapshot(snapshot: &Snapshot) -> Result<(), VerifyFailure> {
-    let loaded = Store::from_pages(snapshot.pages()).map_err(|error: LoadError| VerifyFailure {
-        invariant: 12,
-        detail: format!("{error}"),
-    })?;
-    check_invariant(loaded.digest() == snapshot.digest(), 12, || {
-        String::from("the snapshot's pages load into a different state")
-    })?;
-    verify_store(&loaded)
-}
+impl State {
+    /// Recomputes all derived data from the records and compares it. This costs far more than any command, so use it
+    /// only in tests or on a state built from a snapshot.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn verify(&self) -> Result<(), VerifyFailure> {
+        let store = &self.store;
+        let allocations = verify_allocations(store)?;
+        verify_roots_disjoint(store)?;
+        verify_child_pools(store)?;
+        verify_pool_sources(store)?;
+        verify_aliases(store)?;
+        verify_pool_address_sums(store, &allocations)?;
+        verify_strategies(store, &allocations)?;
+        verify_excluded_reservations(store, &allocations)?;
+        verify_gateways(store)?;
+        verify_next_hops(store)?;
+        verify_dhcp_ranges(store)?;
+        verify_marks(store)?;
+        verify_vlans(store)?;
+        verify_network_configs(store)?;
+        verify_tenant_usage(store)?;
+        verify_indexes(store)?;
+        verify_cross_pool_indexes(store)?;
+        verify_lifecycle(store)?;
+        verify_owners(store)?;
+        verify_suspects(store)?;
+        verify_classes(store)?;
+        verify_events(store)?;
+        verify_interned_strings(store)?;
+        check_invariant(
+            store.memory_counts() == MemoryCounts::from_tables(store.tables()),
+            18,
+            || String::from("the memory counts are not the sums over the records"),
+        )?;
+        let sum = store.current_snapshot().tables.digest();
+        check_invariant(store.records_digest() == sum, 11, || {
+            String::from("the digest is not the sum over the records")
+        })
+    }
 
-/// Recomputes all derived data from the records, and returns the first invariant that does not hold.
-pub(super) fn verify_store(store: &Store) -> Result<(), VerifyFailure> {
-    let allocations = verify_allocations(store)?;
-    verify_roots_disjoint(store)?;
-    verify_child_pools(store)?;
-    verify_pool_sources(store)?;
-    verify_aliases(store)?;
-    verify_pool_address_sums(store, &allocations)?;
-    verify_strategies(store, &allocations)?;
-    verify_excluded_reservations(store, &allocations)?;
-    verify_gateways(store)?;
-    verify_next_hops(store)?;
-    verify_dhcp_ranges(store)?;
-    verify_marks(store)?;
-    verify_vlans(store)?;
-    verify_network_configs(store)?;
-    verify_tenant_usage(store)?;
-    verify_indexes(store)?;
-    verify_cross_pool_indexes(store)?;
-    verify_lifecycle(store)?;
-    verify_owners(store)?;
-    verify_suspects(store)?;
-    verify_classes(store)?;
-    verify_events(store)?;
-    verify_interned_strings(store)?;
-    check_invariant(
-        store.memory_counts() == MemoryCounts::from_tables(store.tables()),
-        18,
-        || String::from("the memory counts are not the sums over the records"),
-    )?;
-    let sum = store.current_snapshot().records_digest();
-    check_invariant(store.records_digest() == sum, 11, || {
-        String::from("the digest is not the sum over the records")
-    })
+    /// Like [`State::verify`], and also recomputes the derived status of each pool.
+    ///
+    /// Tests call this after each command. Stored data need not pass this check: a stale status endangers no address,
+    /// and an earlier release may have left one.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn verify_with_pool_statuses(&self) -> Result<(), VerifyFailure> {
+        self.verify()?;
+        statuses::verify_pool_statuses(&self.store)
+    }
+
+    /// Checks that a snapshot's pages load into the same state (invariant 12), and verifies that state.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn verify_snapshot(snapshot: &Snapshot) -> Result<(), VerifyFailure> {
+        let loaded =
+            Self::from_pages(snapshot.pages()).map_err(|error: LoadError| VerifyFailure {
+                invariant: 12,
+                detail: format!("{error}"),
+            })?;
+        check_invariant(loaded.digest() == snapshot.digest(), 12, || {
+            String::from("the snapshot's pages load into a different state")
+        })?;
+        loaded.verify()
+    }
 }
 
 /// Checks that allocations are disjoint, lie in their pools, are found in the tries and have unique generations

@@ -37,7 +37,8 @@ pub struct DecodingReader<R> {
     source: R,
     /// `None` while the text is ASCII, which says nothing about its encoding.
     decoder: Option<Decoder>,
-    is_named: bool,
+    /// The first line that is not UTF-8, if the encoding was guessed.
+    guessed_line: Option<usize>,
     is_at_start: bool,
     is_at_end: bool,
     decoded: Cursor<Vec<u8>>,
@@ -53,7 +54,7 @@ impl<R: Read> DecodingReader<R> {
         Self {
             source,
             decoder: named.map(Encoding::new_decoder),
-            is_named: named.is_some(),
+            guessed_line: None,
             is_at_start: true,
             is_at_end: false,
             decoded: Cursor::default(),
@@ -64,8 +65,11 @@ impl<R: Read> DecodingReader<R> {
 
     /// The note for the user, if the text so far was read in a guessed encoding other than Unicode.
     pub fn guess_note(&self) -> Option<String> {
-        let decoder = self.decoder.as_ref().filter(|_| !self.is_named)?;
-        note_on_guess(decoder.encoding(), self.advice)
+        note_on_guess(
+            self.decoder.as_ref()?.encoding(),
+            self.guessed_line?,
+            self.advice,
+        )
     }
 
     fn read_chunk(&mut self, raw: &mut Vec<u8>) -> io::Result<()> {
@@ -88,6 +92,7 @@ impl<R: Read> DecodingReader<R> {
                 self.read_chunk(&mut raw)?;
             }
             self.decoder = Some(guess_encoding(&raw).new_decoder());
+            self.guessed_line = Some(self.line + leading_utf8_lines(&raw));
         }
         if let Some(decoder) = &mut self.decoder {
             let room = decoder.max_utf8_buffer_length(raw.len());
@@ -125,24 +130,25 @@ impl<R: Read> Read for DecodingReader<R> {
 /// Guesses the encoding of `text` from the 64 KiB that begin with its first byte that is not ASCII.
 pub fn guess_encoding(text: &[u8]) -> &'static Encoding {
     let sample = text.get(..Encoding::ascii_valid_up_to(text) + CHUNK_BYTES);
-    let (sample, is_whole) = (sample.unwrap_or(text), sample.is_none());
-    // A single stray byte makes chardetng rule out UTF-8, and a code page would then garble every other line.
-    let lines = sample.split(|byte| b"\r\n".contains(byte));
-    let lines = lines.filter(|line| !line.is_ascii());
-    let (valid, invalid): (Vec<_>, Vec<_>) = lines.partition(|line| str::from_utf8(line).is_ok());
-    if valid.len() >= invalid.len() {
-        return UTF_8;
-    }
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
-    detector.feed(sample, is_whole);
+    detector.feed(sample.unwrap_or(text), sample.is_none());
     detector.guess(None, Utf8Detection::Allow)
 }
 
-/// The note for a file that was read in the `guessed` encoding. Unicode needs none, because it is not mistaken.
-pub fn note_on_guess(guessed: &'static Encoding, advice: &str) -> Option<String> {
+/// The number of lines before the first one that is not UTF-8.
+pub fn leading_utf8_lines(text: &[u8]) -> usize {
+    text[..Encoding::utf8_valid_up_to(text)]
+        .split(|byte| *byte == b'\n')
+        .count()
+        - 1
+}
+
+/// The note for a file that was read in the `guessed` encoding, because `line` is not UTF-8. Unicode needs none, because
+/// it is not mistaken.
+pub fn note_on_guess(guessed: &'static Encoding, line: usize, advice: &str) -> Option<String> {
     let name = guessed.name();
     (guessed.output_encoding() != UTF_8).then(|| {
-        format!("it is not UTF-8 and was read as {name}; if characters are wrong, {advice}")
+        format!("line {line} is not UTF-8, so the file was read as {name}; if characters are wrong, {advice}")
     })
 }
 
@@ -271,6 +277,24 @@ mod tests {
     }
 
     #[test]
+    fn note_names_the_line_that_rules_out_utf_8() {
+        for lines_before in [0, CHUNK_BYTES] {
+            let bytes = [
+                "a\n".repeat(lines_before).as_bytes(),
+                b"K\xc3\xb6ln\nK\xf6ln\n",
+            ]
+            .concat();
+            let mut text = DecodingReader::new(&bytes[..], None, SAVE_AS_UTF_8);
+            text.read_to_string(&mut String::new()).unwrap();
+            let (note, line) = (text.guess_note().unwrap(), lines_before + 2);
+            assert!(
+                note.starts_with(&format!("line {line} is not UTF-8, so")),
+                "{note}"
+            );
+        }
+    }
+
+    #[test]
     fn binary_or_misencoded_file_is_rejected_with_reason() {
         let mixed = ["Köln\n".repeat(30_000).as_bytes(), b"K\xf6ln\n"].concat();
         for (bytes, message) in [
@@ -283,8 +307,7 @@ mod tests {
                 &mixed,
                 "line 30001 is not UTF-8: correct that line, or save it as UTF-8",
             ),
-            (b"K\xc3\xb6ln\nK\xf6ln\n", "line 2 is not UTF-8"),
-            (b"# caf\xe9\nB\xc3\xbcro\n", "line 1 is not UTF-8"),
+            (b"\xef\xbb\xbfK\xc3\xb6ln\nK\xf6ln\n", "line 2 is not UTF-8"),
             (b"\xff\xfea\x00\x00\xd8b\x00", "line 1 is not UTF-16LE"),
             (b"a\x00b\x00", "UTF-16 without a byte order mark"),
         ] {

@@ -184,7 +184,9 @@ pub(crate) fn take_dnsmasq_files(
 fn recode_server_file(text: &str, options: &ReadOptions) -> (String, Option<String>) {
     let bytes = to_bytes(text);
     let encoding = options.encoding.unwrap_or_else(|| guess_encoding(&bytes));
-    let note = note_on_guess(encoding, ENCODING_ADVICE).filter(|_| options.encoding.is_none());
+    let line = text::leading_utf8_lines(&bytes) + 1;
+    let note =
+        note_on_guess(encoding, line, ENCODING_ADVICE).filter(|_| options.encoding.is_none());
     // A server accepts a stray byte in a file in UTF-8, so that byte is decoded only where it is shown.
     if encoding == UTF_8 {
         return (text.to_owned(), note);

@@ -14,8 +14,7 @@ use crate::request::Request;
 use crate::stream::StreamRequest;
 use crate::{Client, Consistency, Error};
 
-/// Timeout for the response headers of a backup. It is long because a node encodes the whole state before it responds,
-/// and release 0.2.0 also writes the state to disk, slowly.
+/// Timeout for the response headers of a backup. It is long because a node encodes the whole state before it responds.
 const HEADERS_TIMEOUT: Duration = Duration::from_mins(10);
 /// How long the download of a backup waits for the next chunk.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(35);
@@ -132,8 +131,8 @@ impl Backup {
         self.size
     }
 
-    /// The ID of the backup's cluster, and the index of the last log entry in the backup. `None` if the node runs 0.5.0
-    /// or older.
+    /// The ID of the backup's cluster, and the index of the last log entry in the backup. `None` if the response lacks
+    /// their headers.
     pub fn position(&self) -> Option<(Hex128, u64)> {
         let header = |name| self.response.headers().get(name)?.to_str().ok();
         Some((

@@ -10,11 +10,6 @@ use super::Filter;
 use crate::{Client, Error, Pager};
 
 impl Client {
-    /// [`Self::repeated_label_warning`] for the label `mac`.
-    pub async fn same_mac_warning(&self, tenant: &Name, claim: &Claim) -> Option<String> {
-        self.repeated_label_warning(tenant, claim, MAC_LABEL).await
-    }
-
     /// Returns a warning for the user if other claims of the tenant, in the same space, have the same value for the
     /// label `key` as `claim`, or if the check fails. The key `mac` is compared within the claim's subnet, and
     /// `dns-name` within its address family. Other keys and invalid values get no warning. The claim may be the result

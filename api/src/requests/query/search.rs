@@ -50,8 +50,7 @@ impl Search {
     }
 }
 
-/// Encodes the key as `TABLE INDEX RANK`. A key without a rank counts as inexact, for compatibility with page tokens of
-/// the previous release.
+/// Encodes the key as `TABLE INDEX RANK`. The rank of an inexact match is left out.
 impl PageKey for SearchKey {
     fn to_text(&self) -> String {
         let SearchCursor { table, index } = self.place;

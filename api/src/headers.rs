@@ -5,7 +5,7 @@ use sha2::{Digest, Sha256};
 
 use crate::parse::whole_number;
 use crate::problem::{Code, Problem};
-use crate::scalar::{JSON_SAFE_INTEGER_MAX, hex_pair};
+use crate::scalar::JSON_SAFE_INTEGER_MAX;
 
 /// The media type of a merge patch (RFC 7396).
 pub const MERGE_PATCH: &str = "application/merge-patch+json";
@@ -56,8 +56,7 @@ pub fn name_of_idempotency_key(value: &[u8]) -> Result<Name, Problem> {
             allowed,
         ));
     }
-    let digest = Sha256::digest(value);
-    let digits: String = digest.iter().take(16).copied().map(hex_pair).collect();
+    let digits = hex::encode(&Sha256::digest(value)[..16]);
     Ok(Name::new(&format!("k-{digits}")).expect("k- and hex digits are a name"))
 }
 

@@ -345,11 +345,6 @@ fn string_schema(format: &str, doc: &str, example: &str) -> Object {
         .build()
 }
 
-/// A byte as two hex digits.
-pub(crate) fn hex_pair(byte: u8) -> String {
-    format!("{byte:02x}")
-}
-
 /// Caps a number at 2^53−1, the largest that every JSON parser represents exactly (RFC 8259 §6).
 pub(crate) fn clamp_to_json_safe_integer(figure: u128) -> u64 {
     u64::try_from(figure)

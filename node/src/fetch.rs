@@ -15,7 +15,7 @@ use reqwest::{NoProxy, Url};
 use serde_json::Value;
 
 use crate::text_file;
-use crate::tls::{TlsError, client_config_with_ca};
+use crate::tls::{TlsError, client_config_with_ca, select_crypto_provider};
 
 const FETCH_RESPONSE_BYTES_MAX: usize = 1 << 20;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -112,7 +112,8 @@ pub(crate) fn read_secret_file(path: &Path) -> Result<String, FetchError> {
 
 /// The HTTP client.
 pub(crate) struct HttpFetcher {
-    tls: Arc<rustls::ClientConfig>,
+    /// `None` if the server's certificate is not verified.
+    tls: Option<Arc<rustls::ClientConfig>>,
     token: Option<String>,
     proxy: Proxy,
 }
@@ -127,16 +128,19 @@ impl HttpFetcher {
     /// A client that trusts a given CA, or else the system's roots, and sends the token from a file.
     pub(crate) fn new(authority: Option<&Path>, token: Option<&Path>) -> Result<Self, FetchError> {
         Ok(Self {
-            tls: client_config_with_ca(authority).map_err(FetchError::Authorities)?,
+            tls: Some(client_config_with_ca(authority).map_err(FetchError::Authorities)?),
             token: token.map(read_secret_file).transpose()?,
             proxy: Proxy::default(),
         })
     }
 
-    /// Creates a client with the given TLS configuration and no token.
-    pub(crate) fn with_tls_config(tls: Arc<rustls::ClientConfig>) -> Self {
+    /// A client that verifies no certificate and has no token. It is only for the health check of the local node, like a
+    /// kubelet's probe.
+    pub(crate) fn without_verification() -> Self {
+        // reqwest builds this configuration itself, with the process's default provider.
+        select_crypto_provider().install_default().ok();
         Self {
-            tls,
+            tls: None,
             token: None,
             proxy: Proxy::default(),
         }
@@ -223,11 +227,14 @@ impl HttpFetcher {
     /// Each request has its own client, because the proxy's exceptions depend on the URL's port.
     fn client_for(&self, url: &Url) -> reqwest::Result<reqwest::Client> {
         let mut client = reqwest::Client::builder()
-            .tls_backend_preconfigured(rustls::ClientConfig::clone(&self.tls))
             .no_proxy()
             .redirect(Policy::none())
             .timeout(FETCH_TIMEOUT)
             .user_agent("ipamd");
+        client = match &self.tls {
+            Some(tls) => client.tls_backend_preconfigured(rustls::ClientConfig::clone(tls)),
+            None => client.tls_danger_accept_invalid_certs(true),
+        };
         if let Some(proxy) = &self.proxy.https {
             let uri = url.as_str().parse().unwrap_or_default();
             let exceptions = NoProxy::from_string(&self.proxy.exceptions_for(&uri));

@@ -9,7 +9,6 @@ use hyper::{Method, StatusCode};
 
 use crate::config::{ConfigError, ListenFlags};
 use crate::fetch::{FetchError, HttpFetcher};
-use crate::tls::insecure_tls_client_config;
 
 /// `ipamd health …`
 #[derive(Debug, Args)]
@@ -56,7 +55,7 @@ pub(crate) async fn check_local_health(flags: HealthFlags) -> Result<Vec<String>
     let listens = ListenFlags { listen, tls_cert }.or_from_file(config.as_deref())?;
     let address = loopback_if_unspecified(listens.address()?);
     let path = if live { "livez" } else { "readyz" };
-    let fetcher = HttpFetcher::with_tls_config(insecure_tls_client_config());
+    let fetcher = HttpFetcher::without_verification();
     let ask = async |scheme: &str| {
         let url = format!("{scheme}://{address}/{path}");
         let asked = fetcher.send_with_token(Method::GET, &url, None).await;

@@ -11,7 +11,6 @@ mod consensus;
 pub mod dev;
 #[cfg(test)]
 mod docs;
-mod error_chain;
 mod fetch;
 mod formation;
 mod health_check;

@@ -33,6 +33,7 @@ mod zeros;
 pub use self::applied::{AppliedAt, AppliedState, DigestAnswer, DigestMark};
 pub use self::background::BackgroundOptions;
 pub use self::control::{StoreControl, StoreStats};
+pub use self::errors::format_error_chain;
 pub use self::failure::StoreFailure;
 pub use self::identity::{Directory, Identity, IdentityError};
 pub use self::observer::{LockUse, SilentObserver, StoreObserver};

@@ -7,7 +7,6 @@ use ipam_types::listing::Listing;
 use sha2::{Digest, Sha256};
 
 use crate::problem::Problem;
-use crate::scalar::hex_pair;
 
 /// The version of the token format.
 const PAGE_TOKEN_VERSION: &str = "1";
@@ -24,16 +23,12 @@ impl ListIdentity {
             hasher.update(part.as_bytes());
             hasher.update([0]);
         }
-        Self(encode_hex(hasher.finalize().iter().take(8)))
+        Self(hex::encode(&hasher.finalize()[..8]))
     }
 
     /// The token for the page that starts after `key`.
     pub(crate) fn encode_page_token(&self, key: &str) -> String {
-        format!(
-            "{PAGE_TOKEN_VERSION}.{}.{}",
-            self.0,
-            encode_hex(key.as_bytes())
-        )
+        format!("{PAGE_TOKEN_VERSION}.{}.{}", self.0, hex::encode(key))
     }
 
     /// Returns the key that a page token contains. Fails if the token is malformed or belongs to another list.
@@ -52,7 +47,8 @@ impl ListIdentity {
                 allowed,
             ));
         }
-        decode_hex(key)
+        hex::decode(key)
+            .ok()
             .and_then(|bytes| String::from_utf8(bytes).ok())
             .ok_or_else(invalid_page_token_problem)
     }
@@ -93,22 +89,6 @@ pub(crate) fn invalid_page_token_problem() -> Problem {
         "is not a page token",
         "nextPageToken of the previous page",
     )
-}
-
-fn encode_hex<'a>(bytes: impl IntoIterator<Item = &'a u8>) -> String {
-    bytes.into_iter().copied().map(hex_pair).collect()
-}
-
-fn decode_hex(text: &str) -> Option<Vec<u8>> {
-    let digits: Option<Vec<u32>> = text.chars().map(|digit| digit.to_digit(16)).collect();
-    let digits = digits?;
-    let (pairs, []) = digits.as_chunks() else {
-        return None;
-    };
-    pairs
-        .iter()
-        .map(|[high, low]| u8::try_from(high * 16 + low).ok())
-        .collect()
 }
 
 #[cfg(test)]

@@ -10,7 +10,8 @@ use clap::{Arg, ArgAction, Command};
 /// each example as the help shows it.
 const HELP_EXAMPLES: &str = include_str!("examples.txt");
 
-const HELP_WIDTH: usize = 100;
+/// The room for the names of a group's flags in the short help, which is 100 columns wide.
+const FLAG_NAMES_WIDTH: usize = 72;
 
 const HELP_TEMPLATE: &str =
     "{about-with-newline}\n{before-help}{usage-heading} {usage}\n\n{all-args}{after-help}";
@@ -135,11 +136,11 @@ fn lay_out_help(mut command: Command, path: &str, inherited: &str) -> Command {
             names.push(format!("--{long}"));
         }
         if !names.is_empty() {
-            let names = wrap_text(&names.join(" "), HELP_WIDTH - 28);
-            let shown = match names.split_once('\n') {
-                Some((first, _)) => format!("{first} ..."),
-                None => names,
-            };
+            let mut shown = names.join(" ");
+            if shown.len() > FLAG_NAMES_WIDTH {
+                let end = shown[..=FLAG_NAMES_WIDTH].rfind(' ').unwrap_or_default();
+                shown.replace_range(end.., " ...");
+            }
             rarer.push(format!("\n  {:22}{shown}", format!("{heading}:")));
         }
     }
@@ -154,7 +155,7 @@ fn lay_out_help(mut command: Command, path: &str, inherited: &str) -> Command {
         command = command.before_help(format!("{style}Examples:{style:#}{examples}"));
     }
     let notes = format_value_syntax(&command);
-    wrap_flag_help(command)
+    command
         .help_template(HELP_TEMPLATE)
         .after_help(format!("{style}More flags (see --help):{style:#}{rarer}"))
         .after_long_help(notes)
@@ -180,35 +181,6 @@ fn format_value_syntax(command: &Command) -> String {
         kind == "DURATION" || names.flatten().any(|name| name.contains(kind))
     };
     let notes = VALUE_SYNTAX_NOTES.iter().filter(|(kind, _)| takes(kind));
-    let notes = notes.map(|(kind, note)| wrap_text(&format!("{kind} {note}"), HELP_WIDTH));
+    let notes = notes.map(|(kind, note)| format!("{kind} {note}"));
     notes.collect::<Vec<_>>().join("\n\n")
-}
-
-/// Wraps the descriptions of the flags to the help's width. clap's feature `wrap_help` could do that, but would add a
-/// dependency, also to `ipamd`.
-fn wrap_flag_help(command: Command) -> Command {
-    let width = |flag: &Arg| {
-        let value = flag.get_value_names().map_or(0, |names| names[0].len() + 3);
-        flag.get_long().map_or(0, str::len) + value + "  -x, --  ".len()
-    };
-    let common = command
-        .get_arguments()
-        .filter(|it| !it.is_hide_short_help_set());
-    let indent = common.map(width).max().unwrap_or(0);
-    command.mut_args(|flag| {
-        let text = flag.get_help().map_or_default(ToString::to_string);
-        flag.long_help(wrap_text(&text, HELP_WIDTH - 10))
-            .help(wrap_text(&text, HELP_WIDTH - indent))
-    })
-}
-
-fn wrap_text(text: &str, width: usize) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split(' ') {
-        match lines.last_mut() {
-            Some(line) if line.len() + 1 + word.len() <= width => line.extend([" ", word]),
-            _ => lines.push(word.to_owned()),
-        }
-    }
-    lines.join("\n")
 }

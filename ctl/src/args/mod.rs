@@ -55,12 +55,7 @@ pub(crate) use restore::ClaimRestore;
 
 /// Command-line client for ipamd, the IP address management service
 #[derive(Debug, Parser)]
-#[command(
-    name = "ipamctl",
-    version,
-    propagate_version = true,
-    max_term_width = 100
-)]
+#[command(name = "ipamctl", version, propagate_version = true, term_width = 100)]
 pub(crate) struct Cli {
     /// Global flags.
     #[command(flatten)]

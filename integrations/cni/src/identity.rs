@@ -4,7 +4,6 @@
 //! same names.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 use api::fields::Labels;
 use ipam_types::manager_keys::CNI_CLAIM_PREFIX;
@@ -98,11 +97,7 @@ impl AttachmentIdentity<'_> {
 
 /// The first 40 hex digits of the text's SHA-256.
 pub(crate) fn truncated_sha256_hex(text: &str) -> String {
-    let mut digits = String::new();
-    for byte in &Sha256::digest(text.as_bytes())[..20] {
-        write!(digits, "{byte:02x}").expect("writing to a String cannot fail");
-    }
-    digits
+    hex::encode(&Sha256::digest(text)[..20])
 }
 
 #[cfg(test)]

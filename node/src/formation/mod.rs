@@ -19,12 +19,12 @@ use raft_store::StoreControl;
 use raft_store::backup::PendingRestore;
 use raft_store::codec::VoteRecord;
 use raft_store::env::Env;
+use raft_store::format_error_chain;
 use raft_store::types::Member;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::consensus::{Consensus, RaftStopped};
-use crate::error_chain::format_error_chain;
 use crate::peers::handshake::{
     MAJORITY_DATA_LOST_HINT, NodeInfo, Refusal, Welcome, add_member_hint,
 };

@@ -12,12 +12,12 @@ use api::scalar::Time;
 use ipam_types::recovery::Completeness;
 use raft_store::backup::Backup;
 use raft_store::env::Env;
+use raft_store::format_error_chain;
 use raft_store::types::LogId;
 
 use super::error::OfflineCommandError;
 use super::report::complete_until;
 use super::source::{Loaded, Source, SourceKind, Sources};
-use crate::error_chain::format_error_chain;
 
 /// The state to restore.
 pub(super) struct Chosen {

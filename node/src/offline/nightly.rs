@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use raft_store::backup::{Backup, SnapshotSummary};
 use raft_store::env::Fs;
+use raft_store::format_error_chain;
 
 use super::error::OfflineCommandError;
-use crate::error_chain::format_error_chain;
 
 /// The newest `.backup` file in a directory. A restore uses it unless a continuous backup is more recent.
 pub(super) struct NewestFile {

@@ -10,9 +10,9 @@ use backup_dir::{BackupFile, LogReader};
 use ipam_types::recovery::Completeness;
 use raft_store::backup::Backup;
 use raft_store::env::Fs;
+use raft_store::format_error_chain;
 
 use super::error::{OfflineCommandError, io_error};
-use crate::error_chain::format_error_chain;
 
 /// The state of a continuous backup, as far as it could be replayed.
 pub(super) struct Replayed {

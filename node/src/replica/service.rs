@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use raft_store::codec::{SnapshotMetaRecord, VoteRecord};
+use raft_store::format_error_chain;
 use raft_store::types::SnapshotMeta;
 use raft_store::{SnapshotFile, StoreControl};
 use tokio::time::Instant;
@@ -15,7 +16,6 @@ use crate::batcher::{CommandResponse, ProposalError};
 use crate::clock::WallClockReading;
 use crate::consensus::Consensus;
 use crate::consensus::route::LeaderRoute;
-use crate::error_chain::format_error_chain;
 use crate::peers::wire::{
     DryRunRequest, FollowerVote, ForwardReply, NodeStatusReport, NotProposed, Proposal,
     ReadIndexReply, Reply, Request,

@@ -7,6 +7,6 @@ use rustls::crypto::CryptoProvider;
     deprecated,
     reason = "it has no post-quantum key exchange; providers that do take longer to build than ipamd"
 )]
-pub(super) fn select_crypto_provider() -> CryptoProvider {
+pub(crate) fn select_crypto_provider() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
 }

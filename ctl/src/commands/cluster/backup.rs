@@ -11,6 +11,7 @@ use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
 use ctl_core::progress::Progress;
+use tempfile::TempPath;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The size of the CRC-32C checksum at the end of a backup.
@@ -84,43 +85,28 @@ async fn save_backup(context: &Context, path: &Path) -> Result<(), CliError> {
         return Ok(());
     }
     // Write to a temporary name, so that an older backup survives until this one is complete.
-    let mut unfinished = path.as_os_str().to_owned();
-    unfinished.push(".part");
-    let unfinished = PathBuf::from(unfinished);
+    let unfinished = path.with_added_extension("part");
     // Handle SIGTERM, with which a service manager or a Kubernetes Job stops a backup. The default action would leave
     // the partial file behind.
     let mut terminated = signal(SignalKind::terminate()).map_err(failed)?;
-    let (mut file, unfinished) = PartialBackup::create(unfinished).map_err(failed)?;
+    let (mut file, unfinished) = create_partial_backup(unfinished).map_err(failed)?;
     let size = tokio::select! {
         size = stream_backup(context, &mut file, failed) => size?,
         _ = terminated.recv() => return Err(CliError::Aborted),
     };
-    let kept = file
-        .sync_all()
-        .and_then(|()| std::fs::rename(&unfinished.0, path));
-    kept.map_err(failed)?;
+    file.sync_all().map_err(failed)?;
+    unfinished.persist(path).map_err(|it| failed(it.error))?;
     output::note(&format!("backup saved to {}: {size} bytes", path.display()));
     Ok(())
 }
 
-/// The path of an unfinished backup file. Dropping this guard deletes the file, so that a failed or interrupted command
-/// leaves nothing behind.
-pub(super) struct PartialBackup(PathBuf);
-
-impl PartialBackup {
-    pub(super) fn create(path: PathBuf) -> io::Result<(File, Self)> {
-        let mut options = File::options();
-        // Only the owner may read the file, because a backup has all allocations and the hashes of all tokens.
-        options.write(true).create(true).truncate(true).mode(0o600);
-        Ok((options.open(&path)?, Self(path)))
-    }
-}
-
-impl Drop for PartialBackup {
-    fn drop(&mut self) {
-        // Ignore a failure: after a successful backup the file has been renamed, so this path no longer exists.
-        std::fs::remove_file(&self.0).ok();
-    }
+/// Creates the file of an unfinished backup. Dropping the returned path deletes the file, so that a failed or interrupted
+/// command leaves nothing behind.
+pub(super) fn create_partial_backup(path: PathBuf) -> io::Result<(File, TempPath)> {
+    let mut options = File::options();
+    // Only the owner may read the file, because a backup has all allocations and the hashes of all tokens.
+    options.write(true).create(true).truncate(true).mode(0o600);
+    Ok((options.open(&path)?, TempPath::try_from_path(path)?))
 }
 
 /// Downloads a backup with a progress bar, and returns its size.

@@ -20,11 +20,12 @@ use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::settings::Settings;
 use ctl_core::{clock, output};
+use tempfile::TempPath;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::backup::{PartialBackup, copy_backup};
+use super::backup::{copy_backup, create_partial_backup};
 
 /// The interval between polls of the cluster's log. It bounds both the backup's lag and the number of disk syncs.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -69,7 +70,7 @@ struct ClusterStream {
 
 /// A full backup that has been downloaded, verified and synced, but not yet added to the directory.
 struct FullBackup {
-    _file: PartialBackup,
+    _file: TempPath,
     index: u64,
     mark_ms: u64,
     bytes: u64,
@@ -376,7 +377,7 @@ async fn download_full(
         what: format!("cannot write {}", path.display()),
         source,
     };
-    let (mut file, partial) = PartialBackup::create(path.clone()).map_err(failed)?;
+    let (mut file, partial) = create_partial_backup(path.clone()).map_err(failed)?;
     let mut backup = client.backup_show().await?;
     let Some((_, index)) = backup.position().filter(|(id, _)| id.0 == cluster_id) else {
         return Err(unexpected(

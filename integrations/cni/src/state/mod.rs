@@ -21,6 +21,7 @@ mod record;
 
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -241,33 +242,16 @@ pub(crate) fn write_atomically_with_mode(
     mode: u32,
     synced: bool,
 ) -> io::Result<()> {
-    use std::os::unix::fs::OpenOptionsExt;
-
-    let (Some(dir), Some(name)) = (path.parent(), path.file_name()) else {
-        return Err(io::ErrorKind::InvalidInput.into());
-    };
-    let temporary = dir.join(format!(
-        ".{}.{}",
-        name.to_string_lossy(),
-        std::process::id()
-    ));
-    let open = || {
-        let mut options = File::options();
-        options.write(true).create(true).truncate(true).mode(mode);
-        options.open(&temporary)
-    };
-    let mut file = match open() {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            fs::create_dir_all(dir)?;
-            open()?
-        }
-        opened => opened?,
-    };
-    let written = file.write_all(bytes);
-    let written = written.and_then(|()| if synced { file.sync_all() } else { Ok(()) });
-    let moved = written.and_then(|()| fs::rename(&temporary, path));
-    if moved.is_err() {
-        drop(fs::remove_file(&temporary));
+    let dir = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
+    fs::create_dir_all(dir)?;
+    // The temporary name begins with a dot, so a listing of records skips it.
+    let mut file = tempfile::Builder::new()
+        .permissions(fs::Permissions::from_mode(mode))
+        .tempfile_in(dir)?;
+    file.write_all(bytes)?;
+    if synced {
+        file.as_file().sync_all()?;
     }
-    moved
+    file.persist(path)?;
+    Ok(())
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use jsonwebtoken::DecodingKey;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse};
+use raft_store::format_error_chain;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -14,7 +15,6 @@ use tokio::time::{Instant, sleep, timeout};
 use super::issuer::{Issuer, JwksSource};
 use super::key_cache::JwksFileCache;
 use super::key_source::{self, JwksLoadError};
-use crate::error_chain::format_error_chain;
 use crate::metrics::issuers as metrics;
 
 /// How often a local key set file is read again, and how soon a failed fetch of a key set is retried.

@@ -14,13 +14,13 @@ use futures::future::join_all;
 use hyper::{Method, StatusCode};
 use ipam_types::answer::FieldProblem;
 use parking_lot::Mutex;
+use raft_store::format_error_chain;
 use serde_json::Value;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;
 
 use super::issuer::{ClientAuthMethod, Issuer};
 use super::key_source::{JwksLoadError, fetch_oidc_discovery};
-use crate::error_chain::format_error_chain;
 use crate::fetch::{FetchError, HttpFetcher, is_https_or_loopback, read_secret_file};
 
 const OIDC_DISCOVERY_INTERVAL: Duration = Duration::from_mins(5);

@@ -12,10 +12,10 @@ use axum::body::Body;
 use hyper::StatusCode;
 use hyper::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, HeaderValue};
 use raft_store::backup::BackupStream;
+use raft_store::format_error_chain;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::spawn_blocking;
 
-use crate::error_chain::format_error_chain;
 use crate::http::answer::{self, HandlerResult, RevisionHeaders};
 use crate::http::call::ApiRequest;
 use crate::http::read::wait_until_fresh;

@@ -6,7 +6,6 @@
 //! NUL.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -139,9 +138,6 @@ fn container_claim_name(
     index: usize,
 ) -> String {
     let identity = [network, node, container, interface, &index.to_string()].join("\0");
-    let mut name = ipam_types::manager_keys::CNI_CLAIM_PREFIX.to_owned();
-    for byte in &Sha256::digest(identity.as_bytes())[..20] {
-        write!(name, "{byte:02x}").expect("writing to a string does not fail");
-    }
-    name
+    ipam_types::manager_keys::CNI_CLAIM_PREFIX.to_owned()
+        + &hex::encode(&Sha256::digest(identity)[..20])
 }

@@ -130,8 +130,11 @@ fn lay_out_help(mut command: Command, path: &str, inherited: &str) -> Command {
             // `mut_arg` moves the flag to the end. clap orders headings by their first flag, so they appear in the
             // order of `FLAG_HELP_HEADINGS`.
             command = command.mut_arg(id, |flag| {
+                // A man page has only the long help of a flag whose short help is hidden.
+                let text = flag.get_long_help().or(flag.get_help()).cloned();
                 let flag = flag.help_heading(*heading).display_order(order);
                 flag.hide_short_help(true)
+                    .long_help(text.unwrap_or_default())
             });
             names.push(format!("--{long}"));
         }

@@ -132,7 +132,8 @@ fn all_commands() -> Vec<clap::Command> {
 fn short_help_fits_on_a_screen_and_long_help_describes_every_flag() {
     for mut command in all_commands() {
         let short = command.render_help().to_string();
-        let long = command.render_long_help().to_string();
+        let unwrapped = |text: String| text.split_whitespace().collect::<Vec<_>>().join(" ");
+        let long = unwrapped(command.render_long_help().to_string());
         let rows = short
             .lines()
             .map(|line| line.chars().count().div_ceil(100).max(1));
@@ -151,10 +152,7 @@ fn short_help_fits_on_a_screen_and_long_help_describes_every_flag() {
                 .or(flag.get_help())
                 .unwrap()
                 .to_string();
-            assert!(
-                text.lines().all(|line| long.contains(line)),
-                "--{name}:\n{long}"
-            );
+            assert!(long.contains(&unwrapped(text)), "--{name}:\n{long}");
         }
     }
 }

@@ -201,7 +201,10 @@ fn the_state_machine_has_only_listed_layers_and_no_methods_outside_them() {
             "{layer} is a listed layer"
         );
         let text = fs::read_to_string(&file).expect("a source file");
-        for line in text.lines().filter(|line| !line.starts_with([' ', '/'])) {
+        for line in text
+            .lines()
+            .filter(|line| !line.trim_start().starts_with('/'))
+        {
             let words: Vec<&str> = line
                 .split(|letter: char| !letter.is_alphanumeric())
                 // A single letter is a type parameter.

@@ -61,14 +61,12 @@ async fn corrupt_byte_on_disk_is_detected_at_startup() -> Result<()> {
         // Undo only this byte: a refused directory is unchanged, and rolling back a member's disk would violate Raft.
         flip_bit_in_file(&home.join(&path), offset)?;
     }
+    // The store may still have the claim's pages of earlier checkpoints, which no start reads, so damage every copy.
     for (path, offset) in applied {
-        let location = format!("byte {offset} of {}", path.display());
         flip_bit_in_file(&home.join(&path), offset)?;
-        let found = start_damaged_node(&mut cluster)
-            .await
-            .with_context(|| location.clone())?;
-        ensure!(found == StartOutcome::Rebuilt, "{location}: {found:?}");
     }
+    let found = start_damaged_node(&mut cluster).await?;
+    ensure!(found == StartOutcome::Rebuilt, "{found:?}");
 
     // Without the corruption, the node starts.
     let before = cluster.node_output(DAMAGED_NODE_ID).len();
@@ -130,13 +128,13 @@ async fn check_digests_match(cluster: &TestCluster) -> Result<()> {
     Ok(())
 }
 
-/// The files under a directory that contain these bytes, each with the first offset.
+/// The file and offset of each occurrence of these bytes under a directory.
 fn find_files_containing(folder: &Path, bytes: &[u8]) -> Result<Vec<(PathBuf, usize)>> {
     let mut found = Vec::new();
     for path in list_files_recursively(folder)? {
         let content = fs::read(folder.join(&path))?;
-        let first = memchr::memmem::find(&content, bytes);
-        found.extend(first.map(|offset| (path, offset)));
+        let offsets = memchr::memmem::find_iter(&content, bytes);
+        found.extend(offsets.map(|offset| (path.clone(), offset)));
     }
     Ok(found)
 }

@@ -229,6 +229,16 @@ fn recordings_detect_each_released_rule_on_its_other_branch() -> Result<()> {
         .collect::<Result<Vec<_>>>()?;
     let released = recordings.iter().map(|it| it.state_version).max();
     ensure!(released.is_some(), "there is no recording");
+    let mut histories: Vec<_> = recordings
+        .iter()
+        .flat_map(|it| {
+            it.histories
+                .iter()
+                .map(|history| (history, it.state_version))
+        })
+        .collect();
+    // The written cases are short, and each is aimed at a rule.
+    histories.sort_by_key(|(history, _)| history.step_count());
     let mut undetected = Vec::new();
     for rule in VersionedRule::ALL
         .iter()
@@ -237,12 +247,12 @@ fn recordings_detect_each_released_rule_on_its_other_branch() -> Result<()> {
         for version in [rule.since_version() - 1, rule.since_version()] {
             rule.plant_switch(version);
             // A half-converted state may also fail an assertion.
-            let passes =
-                |it: &Recording| matches!(std::panic::catch_unwind(|| it.replay()), Ok(Ok(())));
-            if recordings
+            if histories
                 .iter()
-                .filter(|it| (version..=version + 1).contains(&it.state_version))
-                .all(passes)
+                .filter(|(_, newest)| (version..=version + 1).contains(newest))
+                .all(|(it, newest)| {
+                    matches!(std::panic::catch_unwind(|| it.replay(*newest)), Ok(Ok(())))
+                })
             {
                 undetected.push((rule, version));
             }

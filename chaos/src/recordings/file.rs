@@ -92,6 +92,11 @@ impl Recording {
 }
 
 impl RecordedHistory {
+    /// The number of steps.
+    pub fn step_count(&self) -> usize {
+        self.steps.len()
+    }
+
     /// Applies it as a release whose newest state version is `newest`.
     ///
     /// # Errors

@@ -1,7 +1,6 @@
 //! Milo's `IPAllocation`: the block of a claim. It outlives the claim if it is retained, or in a grace period.
 
-use ipam_types::view::ClaimBlock;
-use ipam_types::view::Phase;
+use ipam_types::view::{ClaimBlock, Phase};
 use serde_json::{Value, json};
 
 use super::class_fields::{SCOPE_SHAPE, set_spec_class_and_scope};

@@ -12,8 +12,7 @@ use serde::Serialize;
 use super::owners::bulk_release_retry_safety;
 use super::{Filter, FreeBlocks};
 use crate::call::CallFailure;
-use crate::error::AttemptFailure;
-use crate::error::unknown_outcome_error;
+use crate::error::{AttemptFailure, unknown_outcome_error};
 use crate::request::{Request, RetrySafety};
 use crate::{Answer, Client, Error};
 

@@ -3,7 +3,6 @@
 
 mod access;
 mod history;
-mod lists;
 mod recovery;
 mod status;
 

@@ -11,10 +11,11 @@ use core::cell::Cell;
 
 use crate::planted_bugs::{Bug, planted};
 use crate::record::{Allocation, AllocationId, Holder, Lifecycle, Pool};
+use crate::rules::VersionedRule;
 use crate::state::past_claims::{ClaimRecord, claim_at};
 use crate::state::recovery::restore_that_lost;
 use crate::state::store::{State, Store};
-use crate::types::{EventId, Listing, PageError, Prefix};
+use crate::types::{Cursor, EventId, Listing, Page, PageError, Prefix, Rejection};
 
 /// The lists of a state, for one step of a listing. Call one of them, once.
 #[derive(Debug)]
@@ -35,10 +36,29 @@ pub(crate) struct ListStep<'s> {
     skipped_count: Cell<usize>,
 }
 
-impl<'s> ListStep<'s> {
-    /// The first step of a listing.
-    pub(crate) fn first(store: &'s Store) -> Self {
-        let meta = store.meta();
+impl State {
+    /// Reads the page of a listing that follows the cursor `after`, or its first page. `read` selects the list, as in
+    /// `|lists, after| lists.claims(tenant, filter, after, limit)`.
+    ///
+    /// # Errors
+    /// See [`PageError`].
+    pub fn page<T, K>(
+        &self,
+        after: Option<&Cursor<K>>,
+        read: impl FnOnce(&Lists<'_>, Option<&K>) -> Result<Page<T, K>, Rejection>,
+    ) -> Result<Page<T, Cursor<K>>, PageError> {
+        let lists = self.resume_listing(after.and_then(|cursor| cursor.listing))?;
+        let page = read(&lists, after.map(|cursor| &cursor.key)).map_err(PageError::Rejected)?;
+        let listing = Some(lists.finish()?);
+        Ok(Page {
+            items: page.items,
+            next: page.next.map(|key| Cursor { listing, key }),
+        })
+    }
+
+    /// The lists for the first step of a listing.
+    pub fn lists(&self) -> Lists<'_> {
+        let (store, meta) = (&self.store, self.store.meta());
         let listing = Listing {
             revision: meta.revision,
             generation: meta.generation,
@@ -46,47 +66,70 @@ impl<'s> ListStep<'s> {
             order_revision: meta.revision,
             next_ended: store.tables().ended.next_sequence_number(),
         };
-        Self {
+        let step = ListStep {
             store,
             listing: Cell::new(listing),
             previous_revision: meta.revision,
             is_expired: Cell::new(false),
             skipped_count: Cell::new(0),
-        }
+        };
+        Lists { state: self, step }
     }
 
-    /// The next step of `listing`, or the first step of a new one.
-    pub(crate) fn resume(store: &'s Store, listing: Option<Listing>) -> Result<Self, PageError> {
-        let step = Self::first(store);
+    /// The lists for the next step of `listing`, or for the first step of a new one.
+    ///
+    /// # Errors
+    /// [`PageError::NotReached`], [`PageError::Expired`].
+    pub fn resume_listing(&self, listing: Option<Listing>) -> Result<Lists<'_>, PageError> {
+        let mut lists = self.lists();
         let Some(listing) = listing.filter(|_| !planted(Bug::PagesIgnoreMoves)) else {
-            return Ok(step);
+            return Ok(lists);
         };
-        if restore_that_lost(store, listing.latest_revision).is_some() {
+        if restore_that_lost(&self.store, listing.latest_revision).is_some() {
             return Err(PageError::Expired);
         }
-        let latest_revision = store.meta().revision;
+        let latest_revision = self.store.meta().revision;
         if listing.latest_revision.max(listing.revision) > latest_revision {
             return Err(PageError::NotReached);
         }
-        step.listing.set(Listing {
+        lists.step.previous_revision = listing.latest_revision;
+        lists.step.listing.set(Listing {
             latest_revision,
             order_revision: listing.order_revision.min(latest_revision),
             ..listing
         });
-        Ok(Self {
-            previous_revision: listing.latest_revision,
-            ..step
-        })
+        Ok(lists)
     }
 
-    /// The listing as the next step needs it.
-    pub(crate) fn finish(&self) -> Result<Listing, PageError> {
-        if self.is_expired.get() {
+    /// Whether page tokens may include their [`Listing`], because every node can read it.
+    pub fn has_listings_in_tokens(&self) -> bool {
+        self.store
+            .is_rule_active(VersionedRule::ListingsKeepTheirOrder)
+    }
+}
+
+impl<'s> Lists<'s> {
+    /// The state, for the lists whose objects never change their place.
+    pub fn state(&self) -> &'s State {
+        self.state
+    }
+
+    /// Ends the step, and returns the listing for the next one. Fails if the step could not keep the listing's order,
+    /// and its items must then be dropped.
+    pub fn finish(&self) -> Result<Listing, PageError> {
+        if self.step.is_expired.get() {
             return Err(PageError::Expired);
         }
-        Ok(self.listing())
+        Ok(self.step.listing())
     }
 
+    /// The number of rows that the step has examined only because of writes during the listing.
+    pub fn skipped_count(&self) -> usize {
+        self.step.skipped_count.get()
+    }
+}
+
+impl ListStep<'_> {
     pub(crate) fn listing(&self) -> Listing {
         self.listing.get()
     }
@@ -117,10 +160,6 @@ impl<'s> ListStep<'s> {
 
     fn history_reaches(&self, revision: u64) -> bool {
         self.store.meta().dropped <= Some(EventId::end_of(revision))
-    }
-
-    pub(crate) fn skipped_count(&self) -> usize {
-        self.skipped_count.get()
     }
 
     /// Counts a row as skipped if `is_skipped`, and returns `is_skipped`.

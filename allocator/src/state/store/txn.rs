@@ -1,11 +1,10 @@
 //! The transaction of one command. The other files of the store add the write methods to `Txn`.
 
-use crate::types::{Answer, Outcome, PresentedCredential, Rejection, Swept};
+use crate::types::{Answer, Envelope, Outcome, PresentedCredential, Rejection, Swept};
 
 use super::Store;
 use super::memory::MemoryAlarm;
 use super::pool_limit::PoolLimit;
-use crate::types::Envelope;
 
 /// The right to write to the store, for the duration of one command.
 #[derive(Debug)]

@@ -164,7 +164,7 @@ fn commit_notification_has_no_reply_and_no_result() {
 }
 
 #[test]
-fn window_is_bounded_by_appends_bytes_and_the_version_of_the_follower() {
+fn window_is_bounded_by_appends_and_bytes() {
     for (bytes, expected) in [
         (1, APPENDS_IN_FLIGHT_MAX),
         (BYTES_IN_FLIGHT_MAX / 4, 4),

@@ -1,9 +1,7 @@
 //! `ipamctl cluster backup`: downloads the cluster's state into one file and verifies its checksum.
 
-use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use api::scalar::Time;
 use ctl_core::clock;
@@ -11,7 +9,7 @@ use ctl_core::context::Context;
 use ctl_core::failure::CliError;
 use ctl_core::output;
 use ctl_core::progress::Progress;
-use tempfile::TempPath;
+use tempfile::NamedTempFile;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The size of the CRC-32C checksum at the end of a backup.
@@ -84,29 +82,29 @@ async fn save_backup(context: &Context, path: &Path) -> Result<(), CliError> {
         stream_backup(context, &mut io::stdout().lock(), failed).await?;
         return Ok(());
     }
-    // Write to a temporary name, so that an older backup survives until this one is complete.
-    let unfinished = path.with_added_extension("part");
     // Handle SIGTERM, with which a service manager or a Kubernetes Job stops a backup. The default action would leave
     // the partial file behind.
     let mut terminated = signal(SignalKind::terminate()).map_err(failed)?;
-    let (mut file, unfinished) = create_partial_backup(unfinished).map_err(failed)?;
+    let mut file = create_unfinished_backup(path).map_err(failed)?;
     let size = tokio::select! {
         size = stream_backup(context, &mut file, failed) => size?,
         _ = terminated.recv() => return Err(CliError::Aborted),
     };
-    file.sync_all().map_err(failed)?;
-    unfinished.persist(path).map_err(|it| failed(it.error))?;
+    file.as_file().sync_all().map_err(failed)?;
+    file.persist(path).map_err(|it| failed(it.error))?;
     output::note(&format!("backup saved to {}: {size} bytes", path.display()));
     Ok(())
 }
 
-/// Creates the file of an unfinished backup. Dropping the returned path deletes the file, so that a failed or interrupted
-/// command leaves nothing behind.
-pub(super) fn create_partial_backup(path: PathBuf) -> io::Result<(File, TempPath)> {
-    let mut options = File::options();
-    // Only the owner may read the file, because a backup has all allocations and the hashes of all tokens.
-    options.write(true).create(true).truncate(true).mode(0o600);
-    Ok((options.open(&path)?, TempPath::try_from_path(path)?))
+/// Creates the file in which a backup grows, so that an older backup at `path` survives until this one is complete. Each
+/// command has a file of its own, because two of them can overlap. Only the owner may read the file, because a backup has
+/// all allocations and the hashes of all tokens.
+fn create_unfinished_backup(path: &Path) -> io::Result<NamedTempFile> {
+    let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
+    tempfile::Builder::new()
+        .prefix("ipamd-")
+        .suffix(".part")
+        .tempfile_in(directory)
 }
 
 /// Downloads a backup with a progress bar, and returns its size.
@@ -161,6 +159,20 @@ pub(super) async fn copy_backup(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn interrupted_backup_does_not_damage_one_that_it_overlaps() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("ipamd.backup");
+        let mut first = create_unfinished_backup(&path).unwrap();
+        first.write_all(b"complete").unwrap();
+        let mut second = create_unfinished_backup(&path).unwrap();
+        first.persist(&path).unwrap();
+        second.write_all(b"half").unwrap();
+        drop(second);
+        assert_eq!(std::fs::read(&path).unwrap(), b"complete");
+        assert_eq!(folder.path().read_dir().unwrap().count(), 1);
+    }
 
     #[test]
     fn retention_deletes_only_the_oldest_backups() {

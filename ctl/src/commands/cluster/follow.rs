@@ -6,6 +6,8 @@
 //! 3. A failure of the cluster is retried forever, with the credentials read again. A failure to write the log ends the
 //!    command.
 
+use std::fs::File;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -25,7 +27,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::backup::{copy_backup, create_partial_backup};
+use super::backup::copy_backup;
 
 /// The interval between polls of the cluster's log. It bounds both the backup's lag and the number of disk syncs.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -377,7 +379,11 @@ async fn download_full(
         what: format!("cannot write {}", path.display()),
         source,
     };
-    let (mut file, partial) = create_partial_backup(path.clone()).map_err(failed)?;
+    // Only the owner may read the file, because a backup has all allocations and the hashes of all tokens.
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true).mode(0o600);
+    let mut file = options.open(&path).map_err(failed)?;
+    let partial = TempPath::try_from_path(&path).map_err(failed)?;
     let mut backup = client.backup_show().await?;
     let Some((_, index)) = backup.position().filter(|(id, _)| id.0 == cluster_id) else {
         return Err(unexpected(

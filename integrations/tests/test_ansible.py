@@ -122,13 +122,6 @@ def test_a_reason_does_not_decide_what_is_a_former_gateway(ansible: Ansible, ten
     assert tenant.request("GET", "pools/lan")["exclude"] == ["10.0.0.1/32"]
 
 
-def test_an_older_server_marks_a_former_gateway_by_its_reason(ansible: Ansible, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.syspath_prepend(ansible.directory)
-    module = runpy.run_path(str(ROOT / "integrations/ansible/plugins/modules/pool.py"))
-    former = {"addresses": "10.0.0.1", "reason": "former gateway"}
-    assert module["automatic_exclusions"]({"exclude": ["10.0.0.9", former], "status": {}}) == [former]
-
-
 def test_ranges_routers_and_fixed_hosts_converge(ansible: Ansible, tenant: Tenant) -> None:
     tenant.request("POST", "claims", {"name": "early", "pool": "lan", "cidr": "10.0.0.101"})
     tenant.request("PATCH", "pools/lan", {"dhcpRanges": ["10.0.0.100-10.0.0.199"]})

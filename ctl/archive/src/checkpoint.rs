@@ -2,8 +2,9 @@
 //! restart need not read them all.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
+use std::fs::Permissions;
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use api::scalar::{Hex128, Time};
@@ -11,6 +12,7 @@ use ctl_core::failure::CliError;
 use ctl_core::output;
 use ipam_types::view::EventId;
 use serde::{Deserialize, Serialize};
+use tempfile::Builder;
 
 use crate::files::{io_failure, strip_compression_suffix};
 use crate::record::{ArchiveMarker, ArchiveRecord, TimeCorrectionRecord};
@@ -63,15 +65,13 @@ impl Checkpoint {
 
     /// Writes the checkpoint to `directory`, replacing the previous file atomically.
     pub(crate) fn save(&self, directory: &Path) -> Result<(), CliError> {
-        let (path, next) = (
-            directory.join(CHECKPOINT_FILE_NAME),
-            directory.join(".checkpoint.part"),
-        );
+        let path = directory.join(CHECKPOINT_FILE_NAME);
         let write = || {
-            let mut file = File::create(&next)?;
+            let mode = Permissions::from_mode(0o666);
+            let mut file = Builder::new().permissions(mode).tempfile_in(directory)?;
             file.write_all(&serde_json::to_vec(self)?)?;
-            file.sync_data()?;
-            std::fs::rename(&next, &path)
+            file.as_file().sync_data()?;
+            Ok(file.into_temp_path().persist(&path)?)
         };
         write().map_err(|source| io_failure("write", &path, source))
     }

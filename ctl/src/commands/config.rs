@@ -12,6 +12,7 @@ use ctl_core::input::text;
 use ctl_core::output::{self, Column, Output, Row, columns};
 use ctl_core::settings::{config_path, parse_proxy};
 use serde::Serialize;
+use tempfile::Builder;
 use toml_edit::{Array, DocumentMut, Item, Table, TomlError, value};
 
 use crate::args::ConfigCommand;
@@ -187,16 +188,13 @@ fn read_config_file(path: &Path) -> Result<DocumentMut, CliError> {
 /// owner.
 fn write_config_file(path: &Path, file: &DocumentMut) -> Result<(), CliError> {
     let written = || {
-        if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder)?;
-        }
-        let whole = path.with_extension("toml.new");
-        let (text, mut new) = (file.to_string(), fs::File::create(&whole)?);
-        if hide_credentials(&text) != text {
-            new.set_permissions(fs::Permissions::from_mode(0o600))?;
-        }
+        let (text, folder) = (file.to_string(), path.parent().unwrap_or(path));
+        fs::create_dir_all(folder)?;
+        let has_password = hide_credentials(&text) != text;
+        let mode = fs::Permissions::from_mode(if has_password { 0o600 } else { 0o666 });
+        let mut new = Builder::new().permissions(mode).tempfile_in(folder)?;
         new.write_all(text.as_bytes())?;
-        fs::rename(&whole, path)
+        Ok(new.into_temp_path().persist(path)?)
     };
     written().map_err(|source| CliError::Local {
         what: format!("cannot write {}", path.display()),

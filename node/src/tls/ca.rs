@@ -1,7 +1,8 @@
 //! `ipamd cert`: creates a CA and issues node and client certificates, for operators who have no CA.
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self, Permissions};
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use rcgen::{
@@ -10,6 +11,7 @@ use rcgen::{
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
+use tempfile::Builder;
 use time::OffsetDateTime;
 use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
@@ -279,18 +281,13 @@ fn set_validity_and_common_name(
 /// Writes a file atomically. A key is readable only by its owner.
 fn write_file_atomically(path: &Path, text: &str, is_key: bool) -> Result<(), CaError> {
     let written = || {
-        if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder)?;
-        }
-        let whole = path.with_extension("new");
-        let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true);
-        #[cfg(unix)]
-        std::os::unix::fs::OpenOptionsExt::mode(&mut options, if is_key { 0o600 } else { 0o644 });
-        let mut file = options.open(&whole)?;
+        let folder = path.parent().unwrap_or(path);
+        fs::create_dir_all(folder)?;
+        let mode = Permissions::from_mode(if is_key { 0o600 } else { 0o644 });
+        let mut file = Builder::new().permissions(mode).tempfile_in(folder)?;
         file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&whole, path)
+        file.as_file().sync_all()?;
+        Ok(file.into_temp_path().persist(path)?)
     };
     written().map_err(|source| CaError::Unwritable {
         path: path.to_owned(),

@@ -53,10 +53,9 @@ fn replace_file_atomically(path: &Path, set: &[u8]) -> io::Result<()> {
     }
     let directory = path.parent().unwrap_or(path);
     fs::create_dir_all(directory)?;
-    let partial = path.with_extension("new");
-    let mut file = fs::File::create(&partial)?;
+    let mut file = tempfile::NamedTempFile::new_in(directory)?;
     file.write_all(set)?;
-    file.sync_all()?;
-    fs::rename(partial, path)?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
     fs::File::open(directory)?.sync_all()
 }

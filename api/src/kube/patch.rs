@@ -71,5 +71,29 @@ fn apply_patch_operation(target: &mut Value, operation: &Value) -> Result<(), St
     {
         return Err("it copies more than 16 KiB".to_owned());
     }
+    // Unlike RFC 6902, Kubernetes treats a missing field as null in a test. Clients use that to check for absence.
+    if let PatchOperation::Test(test) = &operation
+        && test.value.is_null()
+        && target.pointer(test.path.as_str()).is_none()
+    {
+        return Ok(());
+    }
     json_patch::patch(target, &[operation]).map_err(|error| error.kind.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn missing_field_equals_null_and_nothing_else() {
+        let passes = |path: &str, value: Value| {
+            let patch = json!([{ "op": "test", "path": path, "value": value }]);
+            json(&mut json!({ "a": 1 }), &patch).is_ok()
+        };
+        assert!(passes("/b", Value::Null) && passes("/a", json!(1)));
+        assert!(!passes("/a", Value::Null) && !passes("/b", json!(1)));
+    }
 }

@@ -175,7 +175,7 @@ fn skew_to_seconds(skew_ms: i128) -> f64 {
     skew_ms as f64 / 1_000.0
 }
 
-fn duration_to_ms(duration: Duration) -> u64 {
+pub(crate) fn duration_to_ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -28,7 +28,7 @@ use super::disk_stall::DiskStallDetector;
 use super::quorum_loss::QuorumLossDetector;
 use crate::metrics::stages;
 use crate::peers::handshake::LinkKind;
-use crate::peers::snapshot::{self, SnapshotSendError};
+use crate::peers::snapshot::{self, SnapshotSendError, unexpected_reply_error};
 use crate::peers::wire::{AppendReply, AppendRequest, PeerVoteRequest, Reply, Request};
 use crate::peers::{CallError, PeerLink, PeerLinkRegistry, PeerTarget};
 
@@ -300,12 +300,4 @@ impl Drop for SnapshotInFlightGuard {
 
 fn unreachable_error(error: &(impl std::error::Error + 'static)) -> RPCError<TypeConfig> {
     RPCError::Unreachable(Unreachable::new(error))
-}
-
-fn unexpected_reply_error(reply: &Reply) -> CallError {
-    let reason = match reply {
-        Reply::Unable { reason } => reason.clone(),
-        _ => "unexpected reply type".to_owned(),
-    };
-    CallError::NoReply(reason)
 }

@@ -55,9 +55,9 @@ pub(crate) fn count_and_log_claim_outcome(
             );
             if claim.returned {
                 lifecycle::count_reacquired_block();
-                events::log_block_reacquired(claim, asked);
+                events::log_claim_change("returned", claim, asked);
             } else {
-                events::log_claim_allocated(claim, asked);
+                events::log_claim_change("allocated", claim, asked);
             }
         }
         Outcome::ClaimReleased(claim) => {
@@ -66,7 +66,7 @@ pub(crate) fn count_and_log_claim_outcome(
                 &claim.pool,
                 claim.block.family(),
             );
-            events::log_claim_released(claim, asked);
+            events::log_claim_change("released", claim, asked);
         }
         Outcome::SliceWritten(_, outcomes) => {
             for outcome in outcomes {

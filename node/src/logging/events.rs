@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api::scalar::{Cidr, Time};
+use ipam_types::name::Owner;
 use ipam_types::owners::PoolTally;
 use ipam_types::view::{AllocationView, ClaimView, EventKind, EventView};
 
@@ -23,44 +24,6 @@ pub(crate) struct RequestLogContext<'a> {
     pub(crate) revision: u64,
 }
 
-/// Logs that a claim was allocated a block.
-pub(crate) fn log_claim_allocated(claim: &ClaimView, context: RequestLogContext<'_>) {
-    tracing::info!(
-        target: TARGET,
-        tenant = claim.spec.tenant.as_str(),
-        pool = claim.pool.as_str(),
-        claim = claim.spec.name.as_str(),
-        owner = claim.spec.owner.as_ref().map(ipam_types::name::Owner::as_str),
-        block = %Cidr(claim.block),
-        generation = claim.generation,
-        duration_ms = to_fractional_ms(context.duration),
-        actor = context.actor,
-        source = context.source,
-        request_id = context.request_id,
-        revision = context.revision,
-        "allocated"
-    );
-}
-
-/// Logs that a claim released its block.
-pub(crate) fn log_claim_released(claim: &ClaimView, context: RequestLogContext<'_>) {
-    tracing::info!(
-        target: TARGET,
-        tenant = claim.spec.tenant.as_str(),
-        pool = claim.pool.as_str(),
-        claim = claim.spec.name.as_str(),
-        owner = claim.spec.owner.as_ref().map(ipam_types::name::Owner::as_str),
-        block = %Cidr(claim.block),
-        generation = claim.generation,
-        duration_ms = to_fractional_ms(context.duration),
-        actor = context.actor,
-        source = context.source,
-        request_id = context.request_id,
-        revision = context.revision,
-        "released"
-    );
-}
-
 /// Logs that one command released claims of a pool, in a single line for all of those claims.
 pub(crate) fn log_bulk_release(tally: &PoolTally, context: RequestLogContext<'_>) {
     tracing::info!(
@@ -77,23 +40,26 @@ pub(crate) fn log_bulk_release(tally: &PoolTally, context: RequestLogContext<'_>
     );
 }
 
-/// Logs that a holder got back the block that it had released earlier.
-pub(crate) fn log_block_reacquired(claim: &ClaimView, context: RequestLogContext<'_>) {
+/// Logs that a claim's block was `allocated`, `released`, or `returned` to the holder that had released it.
+pub(crate) fn log_claim_change(what: &str, claim: &ClaimView, context: RequestLogContext<'_>) {
+    let released_at_ms = claim
+        .previously_released_at_ms
+        .filter(|_| what == "returned");
     tracing::info!(
         target: TARGET,
         tenant = claim.spec.tenant.as_str(),
         pool = claim.pool.as_str(),
         claim = claim.spec.name.as_str(),
-        owner = claim.spec.owner.as_ref().map(ipam_types::name::Owner::as_str),
+        owner = claim.spec.owner.as_ref().map(Owner::as_str),
         block = %Cidr(claim.block),
         generation = claim.generation,
-        previously_released_at = claim.previously_released_at_ms.map(|ms| Time(ms).to_string()),
+        previously_released_at = released_at_ms.map(|ms| Time(ms).to_string()),
         duration_ms = to_fractional_ms(context.duration),
         actor = context.actor,
         source = context.source,
         request_id = context.request_id,
         revision = context.revision,
-        "returned"
+        "{what}"
     );
 }
 
@@ -104,7 +70,7 @@ pub(crate) fn log_manual_reclaim(allocation: &AllocationView, context: RequestLo
         tenant = allocation.tenant.as_str(),
         pool = allocation.pool.as_str(),
         claim = allocation.claim.as_ref().map(|(_, name)| name.as_str()),
-        owner = allocation.owner.as_ref().map(ipam_types::name::Owner::as_str),
+        owner = allocation.owner.as_ref().map(Owner::as_str),
         block = %Cidr(allocation.cidr),
         generation = allocation.generation,
         duration_ms = to_fractional_ms(context.duration),
@@ -131,7 +97,7 @@ pub(crate) fn log_lease_or_grace_expiry(event: &EventView) {
         tenant = claim.spec.tenant.as_str(),
         pool = claim.pool.as_str(),
         claim = claim.spec.name.as_str(),
-        owner = claim.spec.owner.as_ref().map(ipam_types::name::Owner::as_str),
+        owner = claim.spec.owner.as_ref().map(Owner::as_str),
         block = %Cidr(claim.block),
         generation = claim.generation,
         revision = event.id.revision,

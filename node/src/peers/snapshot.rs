@@ -129,7 +129,7 @@ async fn poll_until_installed(link: &PeerLink, begin: &Request) -> Result<VoteRe
     }
 }
 
-fn unexpected_reply_error(reply: &Reply) -> CallError {
+pub(crate) fn unexpected_reply_error(reply: &Reply) -> CallError {
     let reason = match reply {
         Reply::Unable { reason } => reason.clone(),
         _ => "unexpected reply type".to_owned(),

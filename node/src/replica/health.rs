@@ -6,6 +6,7 @@ use allocator::rules;
 
 use super::freshness::READY_STALENESS_MAX;
 use super::{ClusterStatus, Health, MemberRole, MemberStatus, ReplicaInner};
+use crate::clock::duration_to_ms;
 use crate::formation::FormationState;
 use crate::peers::DialError;
 use crate::peers::handshake::{MAJORITY_DATA_LOST_HINT, Refusal};
@@ -174,8 +175,4 @@ fn stale_state_message(leader: Option<u64>, age: Duration) -> String {
         ),
         None => format!("no leader with a quorum for {seconds:.1} s"),
     }
-}
-
-fn duration_to_ms(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Consistency, ReadError, ReadStamp, ReplicaInner};
+use crate::clock::duration_to_ms;
 
 impl ReplicaInner {
     pub(super) async fn await_read_barrier(
@@ -87,8 +88,4 @@ impl ReplicaInner {
             staleness_ms: staleness.map(duration_to_ms),
         })
     }
-}
-
-fn duration_to_ms(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -38,9 +38,6 @@ const HOLDS = {
 /** @type {Field} */
 const OWNER = { name: "owner", label: "Owner", placeholder: "optional; cannot be changed later", advanced: true };
 
-/** True while `addPool` waits for the node before it opens the form, so that a second click does not open a second form. */
-let isOpening = false;
-
 /**
  * Whether the user may add a site or a subnet anywhere in a tenant.
  * @param {string} tenant
@@ -54,7 +51,7 @@ export function canAddPool(tenant) {
  * @param {Pool} [parent]
  */
 export function addSite(tenant, parent) {
-  return addPool(tenant, "subnets", parent);
+  addPool(tenant, "subnets", parent);
 }
 
 /**
@@ -63,7 +60,7 @@ export function addSite(tenant, parent) {
  * @param {string} [cidr]
  */
 export function addSubnet(tenant, parent, cidr) {
-  return addPool(tenant, "hosts", parent, cidr);
+  addPool(tenant, "hosts", parent, cidr);
 }
 
 /**
@@ -72,12 +69,8 @@ export function addSubnet(tenant, parent, cidr) {
  * @param {Pool} [opened]
  * @param {string} [cidr]
  */
-async function addPool(tenant, holds, opened, cidr) {
-  if (isOpening) return;
-  isOpening = true;
+function addPool(tenant, holds, opened, cidr) {
   const hasDomains = hasRole("operator", tenant);
-  isOpening = false;
-  if (pools.tenant !== tenant) return;
   /** @type {Values} */
   let settings = {};
   /** @type {HTMLDialogElement} */

@@ -9,6 +9,7 @@ use cluster_tests::access::{ADMIN_TOKEN, start_secured_cluster};
 use cluster_tests::cluster::STABLE_LEADER_FLAGS;
 use cluster_tests::tenant::Tenant;
 use cluster_tests::{TestCluster, wait};
+use rustix::process::Signal;
 use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -51,17 +52,41 @@ fn last_entry_of(report: &str, source: &str) -> Result<u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_claim_that_only_the_tail_of_a_surviving_disk_has_is_restored() -> Result<()> {
-    // On a busy machine, the survivor sometimes records the commit before it is killed, so its log has no such tail.
+    // On a busy machine, a node may need longer than its turn in `claim_without_telling_follower`.
     for _ in 0..10 {
         if check_restore_if_disk_has_tail().await? {
             return Ok(());
         }
     }
-    bail!("the survivor always recorded that its last entry was committed")
+    bail!("no attempt left an acknowledged claim in the tail of the survivor's log")
 }
 
-/// Loses a cluster just after a claim, and checks the restore. Returns `false`, without restoring, if the surviving disk
-/// already knows that the claim was committed.
+/// Claims `b` while the leader and its only follower run in turns, so that the follower never learns of the commit.
+/// Returns whether the claim was acknowledged. The follower stays frozen.
+async fn claim_without_telling_follower(
+    cluster: &TestCluster,
+    tenant: &Tenant,
+    (leader, follower): (u64, u64),
+) -> Result<bool> {
+    cluster.signal(follower, Signal::STOP)?;
+    let take_turns = async {
+        for (frozen, woken) in [(leader, follower), (follower, leader)] {
+            sleep(Duration::from_millis(300)).await;
+            cluster.signal(frozen, Signal::STOP)?;
+            cluster.signal(woken, Signal::CONT)?;
+        }
+        anyhow::Ok(())
+    };
+    let (mut to, request) = (
+        cluster.connection(leader),
+        json!({ "name": "b", "pool": "p" }),
+    );
+    let (reply, ()) = tokio::try_join!(tenant.claim(&mut to, &request), take_turns)?;
+    Ok(reply.status == 201)
+}
+
+/// Loses a cluster just after a claim, and checks the restore. Returns `false`, without restoring, if the claim
+/// did not get into the tail of the surviving disk.
 async fn check_restore_if_disk_has_tail() -> Result<bool> {
     let mut cluster = TestCluster::with_flags(STABLE_LEADER_FLAGS).await?;
     let (tenant, backups) = (create_tenant(&cluster).await?, Backups::new()?);
@@ -80,7 +105,9 @@ async fn check_restore_if_disk_has_tail() -> Result<bool> {
     let target = backups.path("target");
     let running = ipamd_fails(&restore_arguments(&[&file, &disk], target.as_ref())?)?;
     ensure!(running.contains("in use by another process"), "{running}");
-    claim(&cluster, &tenant, "b").await?;
+    if !claim_without_telling_follower(&cluster, &tenant, (leader, survivor)).await? {
+        return Ok(false);
+    }
     cluster.kill_all()?;
 
     let log_line = || -> Result<String> {
@@ -89,9 +116,7 @@ async fn check_restore_if_disk_has_tail() -> Result<bool> {
         Ok(line.context("the log")?.to_owned())
     };
     let before = log_line()?;
-    if before.contains("the last 0 are") {
-        return Ok(false);
-    }
+    ensure!(!before.contains("the last 0 are"), "{before}");
     let mut sources = [&*backups.dir, &disk, &stale, &file];
     for _ in 0..2 {
         let (restored, report) = restore(&sources).await?;

@@ -67,7 +67,7 @@ impl Checkpoint {
     pub(crate) fn save(&self, directory: &Path) -> Result<(), CliError> {
         let path = directory.join(CHECKPOINT_FILE_NAME);
         let write = || {
-            let mode = Permissions::from_mode(0o666);
+            let mode = Permissions::from_mode(0o640);
             let mut file = Builder::new().permissions(mode).tempfile_in(directory)?;
             file.write_all(&serde_json::to_vec(self)?)?;
             file.as_file().sync_data()?;

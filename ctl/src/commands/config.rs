@@ -51,6 +51,10 @@ pub(super) fn run_config_command(global: &Global, command: ConfigCommand) -> Res
                 .to_owned(),
         )
     })?;
+    // If the file is a symlink, edit its target instead of replacing the link.
+    let path = fs::canonicalize(&path).unwrap_or(path);
+    let is_edit = !matches!(command, ConfigCommand::List);
+    let _lock = is_edit.then(|| lock_config_directory(&path)).transpose()?;
     let mut file = read_config_file(&path)?;
     match command {
         ConfigCommand::List => return list_config_contexts(&file, global.output),
@@ -167,6 +171,19 @@ fn set_config_context(
     Ok(())
 }
 
+/// Creates and locks the file's directory, so that concurrent commands do not undo each other's edits.
+fn lock_config_directory(path: &Path) -> Result<fs::File, CliError> {
+    let folder = path.parent().unwrap_or(path);
+    let opened = fs::create_dir_all(folder).and_then(|()| fs::File::open(folder));
+    let locked = opened.and_then(|lock| lock.lock().map(|()| lock));
+    locked.map_err(|source| unwritable(path, source))
+}
+
+fn unwritable(path: &Path, source: io::Error) -> CliError {
+    let what = format!("cannot write {}", path.display());
+    CliError::Local { what, source }
+}
+
 fn read_config_file(path: &Path) -> Result<DocumentMut, CliError> {
     if path
         .metadata()
@@ -189,15 +206,11 @@ fn read_config_file(path: &Path) -> Result<DocumentMut, CliError> {
 fn write_config_file(path: &Path, file: &DocumentMut) -> Result<(), CliError> {
     let written = || {
         let (text, folder) = (file.to_string(), path.parent().unwrap_or(path));
-        fs::create_dir_all(folder)?;
         let has_password = hide_credentials(&text) != text;
         let mode = fs::Permissions::from_mode(if has_password { 0o600 } else { 0o666 });
         let mut new = Builder::new().permissions(mode).tempfile_in(folder)?;
         new.write_all(text.as_bytes())?;
         Ok(new.into_temp_path().persist(path)?)
     };
-    written().map_err(|source| CliError::Local {
-        what: format!("cannot write {}", path.display()),
-        source,
-    })
+    written().map_err(|source| unwritable(path, source))
 }

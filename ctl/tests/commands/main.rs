@@ -560,3 +560,26 @@ async fn watch_prints_events_as_table_or_json_up_to_count() {
     let refused = run_as_acme(&node, "watch --kind Pool").await;
     assert_eq!(refused.code, 4, "{}", refused.stderr);
 }
+
+#[tokio::test]
+async fn concurrent_config_edits_all_reach_the_target_of_a_symlink() {
+    let home = tempfile::tempdir().unwrap();
+    let target = home.path().join("dotfile.toml");
+    std::fs::write(&target, "").unwrap();
+    std::fs::create_dir(home.path().join("ipamctl")).unwrap();
+    std::os::unix::fs::symlink(&target, home.path().join("ipamctl/config.toml")).unwrap();
+    let edits = (0..12).map(|number| {
+        Command::new(env!("CARGO_BIN_EXE_ipamctl"))
+            .env_clear()
+            .env("XDG_CONFIG_HOME", home.path())
+            .args(["config", "set", &format!("c{number}"), "--tenant", "t"])
+            .stderr(std::process::Stdio::null())
+            .spawn()
+            .unwrap()
+    });
+    for mut edit in edits.collect::<Vec<_>>() {
+        assert!(edit.wait().await.unwrap().success());
+    }
+    let saved = std::fs::read_to_string(&target).unwrap();
+    assert_eq!(saved.matches("[contexts.").count(), 12, "{saved}");
+}

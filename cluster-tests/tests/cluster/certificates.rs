@@ -353,3 +353,29 @@ async fn expect_one_refusal_logged(log: impl Fn() -> String, reason: &str) -> Re
     ensure!(!log.contains("rustls::"), "rustls logs it too: {log}");
     Ok(())
 }
+
+#[test]
+fn a_certificate_replaces_only_one_of_its_own_kind() -> Result<()> {
+    let certificates = Certificates::new(&["ca"])?;
+    let node = || certificates.node("ca", "n", "127.0.0.1");
+    let client = || certificates.client("ca", "c");
+    let keys = || anyhow::Ok([node()?.join("tls.key"), client()?.join("tls.key")]);
+    let paths = keys()?;
+    let read = || {
+        paths
+            .iter()
+            .map(std::fs::read)
+            .collect::<Result<Vec<_>, _>>()
+    };
+    let first = read()?;
+    for refused in [
+        certificates.client("ca", "n"),
+        certificates.node("ca", "c", "127.0.0.1"),
+    ] {
+        assert!(format!("{refused:?}").contains("another kind of certificate"));
+    }
+    assert_eq!(read()?, first);
+    keys()?;
+    assert!(read()?.iter().all(|key| !first.contains(key)));
+    Ok(())
+}

@@ -16,6 +16,7 @@ use time::OffsetDateTime;
 use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
 use super::provider::select_crypto_provider;
+use super::x509::CertificateFields;
 
 /// The CA's common name.
 const CA_COMMON_NAME: &str = "ipamd authority";
@@ -104,6 +105,9 @@ pub enum CaError {
     /// The name of the node or client cannot be used as a directory name.
     #[error("{0:?} is not a valid name; use letters, digits, `.`, `-` and `_`")]
     Name(String),
+    /// A client's certificate would replace a node's, or the other way round.
+    #[error("{} has another kind of certificate; a node and a client need different names", .0.display())]
+    OtherKind(PathBuf),
     /// A host or the CA is not valid in a certificate.
     #[error("cannot create the certificate")]
     Certificate(#[from] rcgen::Error),
@@ -198,7 +202,7 @@ fn create_ca(folder: &Path, span: ValidityPeriod) -> Result<String, CaError> {
     ))
 }
 
-/// Creates a directory with a certificate signed by the CA, replacing any existing certificate.
+/// Creates a directory with a certificate signed by the CA, replacing an existing certificate of the same kind.
 fn issue_certificate(
     authority: &Path,
     name: &str,
@@ -231,10 +235,20 @@ fn issue_certificate(
         return Err(CaError::ForeignCa(authority.join("ca.crt")));
     }
     let folder = authority.join(name);
+    if let Ok(existing) = CertificateDer::from_pem_file(folder.join("tls.crt"))
+        && is_for_node(&existing) != is_for_node(made.der())
+    {
+        return Err(CaError::OtherKind(folder));
+    }
     write_file_atomically(&folder.join("ca.crt"), &certificate, false)?;
     write_file_atomically(&folder.join("tls.key"), &pair.serialize_pem(), true)?;
     write_file_atomically(&folder.join("tls.crt"), &made.pem(), false)?;
     Ok(folder)
+}
+
+fn is_for_node(certificate: &CertificateDer<'_>) -> bool {
+    CertificateFields::parse(certificate)
+        .is_some_and(|it| it.allows_key_usage(|usage| usage.server_auth))
 }
 
 /// Whether a certificate verifies against this CA.
